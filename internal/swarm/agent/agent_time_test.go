@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
@@ -113,63 +112,4 @@ func TestAgent_reportsALongOutageUntilItHasASession(t *testing.T) {
 		server.Stop()
 		running.Wait()
 	})
-}
-
-// busyManager ends a node's first session after a second, and begins no other.
-type busyManager struct {
-	swarmv1.UnimplementedDispatcherServer
-	skepv1.UnimplementedHeartbeatsServer
-	nodes    uint32
-	sessions atomic.Int32
-	waited   chan time.Duration // by the node, for its second session
-}
-
-func (m *busyManager) Session(_ *swarmv1.SessionRequest, stream grpc.ServerStreamingServer[swarmv1.SessionMessage]) error {
-	if m.sessions.Add(1) == 1 {
-		defer time.Sleep(time.Second)
-		return stream.Send(&swarmv1.SessionMessage{SessionId: "s"})
-	}
-	began := time.Now()
-	<-stream.Context().Done()
-	m.waited <- time.Since(began)
-	return nil
-}
-
-func (m *busyManager) Exchange(stream skepv1.Heartbeats_ExchangeServer) (err error) {
-	for err == nil {
-		if _, err = stream.Recv(); err == nil {
-			err = stream.Send(&skepv1.ExchangeResponse{Nodes: m.nodes})
-		}
-	}
-	return err
-}
-
-func TestAgent_waitsLongerForASessionInTheLargestSwarms(t *testing.T) {
-	identity := newSwarm(t).identity("m1", swarmv1.NodeRole_MANAGER)
-	for nodes, want := range map[uint32]time.Duration{3000: 10 * time.Second, 10_000: 30 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			m := &busyManager{nodes: nodes, waited: make(chan time.Duration, 10)}
-			server, pipe := rpc.NewLocalServer(rpc.ServerConfig{Identity: identity}), rpc.NewPipe()
-			swarmv1.RegisterDispatcherServer(server, m)
-			skepv1.RegisterHeartbeatsServer(server, m)
-			a := agent.New(agent.Config{
-				Connect: func(context.Context) (*grpc.ClientConn, func(bool), error) {
-					conn, err := pipe.Connect()
-					return conn, func(bool) { _ = conn.Close() }, err
-				},
-				Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return &swarmv1.NodeDescription{}, nil },
-				Messages: func(*swarmv1.SessionMessage) {},
-			})
-			ctx, stop := context.WithCancel(t.Context())
-			var running sync.WaitGroup
-			running.Go(func() { _ = server.Serve(pipe) })
-			running.Go(func() { _ = a.Run(ctx) })
-			if waited := <-m.waited; waited != want {
-				t.Errorf("one of %d nodes waited %v for its session, want %v", nodes, waited, want)
-			}
-			stop()
-			server.Stop()
-			running.Wait()
-		})
-	}
 }

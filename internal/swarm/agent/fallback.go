@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
@@ -65,15 +64,14 @@ func (l *lastContact) get() contact {
 
 // sendFallbackHeartbeats sends heartbeats through all managers while those of the session are overdue.
 // Trying one manager after the other takes longer than the leader waits: each may be unreachable,
-// frozen, or cut off from the leader. Large swarms do without, because the handshakes of all their
-// nodes would delay an election.
+// frozen, or cut off from the leader.
 func (a *Agent) sendFallbackHeartbeats(ctx context.Context) {
 	rounds := rate.NewLimiter(1, fallbackBurst)
 	for ctx.Err() == nil {
 		last := a.contact.get()
 		rounds.SetLimit(rate.Every(time.Duration(cmp.Or(last.swarmSize, unknownSize)) * fallbackPerNode))
 		var overdue <-chan time.Time
-		if last.swarmSize < skepv1.LargeSwarm && time.Since(last.at) < fallbackLimit {
+		if time.Since(last.at) < fallbackLimit {
 			overdue = time.After(time.Until(last.overdueAt()))
 		}
 		select {

@@ -39,12 +39,8 @@ func (a *Agent) sendHeartbeats(ctx context.Context, conn grpc.ClientConnInterfac
 	}
 }
 
-// responseTimeout returns how long the manager may take to answer a heartbeat. One with thousands of
-// nodes can be busy for seconds, and would not recover if they all reconnected then.
+// responseTimeout returns how long the manager may take to answer a heartbeat.
 func (a *Agent) responseTimeout(usual time.Duration) time.Duration {
-	if a.swarmSize >= skepv1.LargeSwarm {
-		return maxHeartbeatTimeout
-	}
 	return min(max(usual, a.heartbeatTimeout), maxHeartbeatTimeout)
 }
 

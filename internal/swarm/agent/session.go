@@ -16,13 +16,10 @@ import (
 
 const (
 	// initialSessionTimeout is the time that the managers have to begin a session. They may have
-	// to elect a leader first. It doubles with each timeout, up to maxSessionTimeout: when
-	// thousands of nodes reconnect at once, early retries would add to the load.
+	// to elect a leader first. It doubles with each timeout, up to maxSessionTimeout: early
+	// retries would add to the load of a busy manager.
 	initialSessionTimeout = 10 * time.Second
 	maxSessionTimeout     = 80 * time.Second
-	// In the largest swarms, the timeout is at least sessionTimeoutPerNode for each node, because the
-	// handshakes of all others may come first. The managers wait twice as long for silent nodes.
-	sessionTimeoutPerNode = 3 * time.Millisecond
 	// The managers mark a node as down after three heartbeat periods without a heartbeat. So the
 	// heartbeat timeout is one and a half periods, which leaves time to find another manager. It
 	// is between minHeartbeatTimeout and maxHeartbeatTimeout; for the first heartbeat, whose
@@ -91,7 +88,6 @@ func (a *Agent) runDispatcherStreams(ctx context.Context, conn *grpc.ClientConn,
 	client := swarmv1.NewDispatcherClient(conn)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	a.sessionTimeout = min(max(a.sessionTimeout, time.Duration(a.swarmSize)*sessionTimeoutPerNode), maxSessionTimeout)
 	timeout := time.AfterFunc(a.sessionTimeout, func() { cancel(errSessionTimeout) })
 	defer timeout.Stop()
 	stream, first, err := a.openSession(ctx, client)

@@ -22,8 +22,6 @@ const (
 	// protocol's timeout for every node: see sessionTracker.expire.
 	missedHeartbeats = 3
 	outageTimeout    = 15 * time.Second
-	// outagePerNode extends outageTimeout in large swarms, where reconnecting all nodes takes longer.
-	outagePerNode = 6 * time.Millisecond
 	// restartTimeout is for nodes that restart skep, for example to upgrade it.
 	restartTimeout = 10 * time.Second
 	// minExpireInterval is the least time between two calls of expire, each of which may scan all

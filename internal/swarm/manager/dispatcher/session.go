@@ -58,7 +58,6 @@ func (d *Dispatcher) Session(request *swarmv1.SessionRequest, stream grpc.Server
 	if err != nil {
 		return err
 	}
-	r.sessions.setManager(caller.NodeID, caller.ForwardedBy)
 	// If the node closes the stream, this may show in any of the calls below.
 	defer r.sessions.disconnect(caller.NodeID, signal)
 	if err := r.waitCommitted(ctx, write); err != nil {

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/lib/wake"
 )
@@ -38,10 +37,9 @@ type sessionTracker struct {
 	deadlines deadlineHeap
 	// earlier is notified when the earliest deadline has moved forward.
 	earlier wake.Signal
-	// Missed heartbeats may not be the nodes' fault until lateUntil, since this manager was late, and
-	// until outageUntil, since a large swarm is still reconnecting.
-	lateUntil, outageUntil time.Time
-	overload               overload
+	// Missed heartbeats may not be the nodes' fault until lateUntil, since this manager was late.
+	lateUntil time.Time
+	overload  overload
 }
 
 // nodeSession is the state of one node. Without a session, the node is expected to start one.
@@ -50,7 +48,6 @@ type nodeSession struct {
 	sessionID string
 	signal    *signal
 	holder    holder
-	managerID string // of the manager that forwards the session; "" if none does
 	// lastSeen is zero if the node has never connected. The deadline of a node that is down is the
 	// time at which it went down.
 	lastSeen, deadline time.Time
@@ -124,15 +121,6 @@ func (r *sessionTracker) sessionStart(nodeID string, now time.Time) (time.Time, 
 	return a.opened, true
 }
 
-// setManager records the manager that forwards a node's session.
-func (r *sessionTracker) setManager(nodeID, managerID string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if a := r.nodes[nodeID]; a != nil {
-		a.managerID = managerID
-	}
-}
-
 // heartbeat records that a node is alive, and returns an error if sessionID is not its current
 // session. period is the time to the next heartbeat that the node is about to receive; it is 0 for
 // other calls, which don't change when the next heartbeat is due. The deadline of a node without a
@@ -194,15 +182,10 @@ func (r *sessionTracker) expire(now time.Time, onExpired func(nodeID string)) (e
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	isDue := func() bool { return len(r.deadlines) > 0 && !r.deadlines[0].deadline.After(now) }
-	outage := isDue() && r.manySilent(now)
-	if outage && len(r.nodes) >= skepv1.LargeSwarm {
-		// Reconnecting takes long. Keep waiting when fewer than a tenth of the nodes are left.
-		r.outageUntil = now.Add(outageTimeout)
-	}
-	outage = outage || now.Before(r.outageUntil)
+	outage := isDue() && (now.Before(r.lateUntil) || r.manySilent(now))
 	for isDue() {
 		a := r.deadlines[0]
-		if last := a.lastSeen.Add(r.extendedTimeout(a, now, outage)); last.After(now) {
+		if last := a.lastSeen.Add(outageTimeout); outage && last.After(now) {
 			r.setDeadline(a, sooner(last, now.Add(missedHeartbeats*a.period)))
 			extended++
 			continue
@@ -218,22 +201,8 @@ func (r *sessionTracker) expire(now time.Time, onExpired func(nodeID string)) (e
 	return extended, next
 }
 
-// extendedTimeout returns how long a node that has missed its deadline may be silent in all; 0 if it is down.
-func (r *sessionTracker) extendedTimeout(a *nodeSession, now time.Time, outage bool) time.Duration {
-	late := now.Before(r.lateUntil)
-	// A node that gives up on a late manager closes its stream. One that has failed closes nothing.
-	connected := a.signal != nil && !a.holder.closed
-	switch {
-	case outage || r.managerSilent(a, now) || late && !connected:
-		return max(outageTimeout, time.Duration(len(r.nodes))*outagePerNode) // it has to reconnect
-	case late:
-		return outageTimeout
-	}
-	return 0
-}
-
-// manySilent reports whether more than one node, and more than a third of all (a tenth in large
-// swarms), are silent or went down recently.
+// manySilent reports whether more than one node, and more than a third of all, are silent or
+// went down recently.
 func (r *sessionTracker) manySilent(now time.Time) bool {
 	silent, all := 0, 0
 	for _, a := range r.nodes {
@@ -245,22 +214,12 @@ func (r *sessionTracker) manySilent(now time.Time) bool {
 			silent++
 		}
 	}
-	if len(r.nodes) >= skepv1.LargeSwarm {
-		return 10*silent > all
-	}
 	return silent > 1 && 3*silent > all
 }
 
 // silent reports whether 1.5 periods have passed without a heartbeat. The deadlines of nodes that failed
 // together are spread over one period, so all are silent at the first.
 func (a *nodeSession) silent(now time.Time) bool { return now.Sub(a.lastSeen) >= a.period*3/2 }
-
-// managerSilent reports whether a node is probably waiting for a manager that has failed. Nodes of
-// large swarms wait beyond their deadline; others have found another manager by then.
-func (r *sessionTracker) managerSilent(a *nodeSession, now time.Time) bool {
-	manager := r.nodes[a.managerID]
-	return len(r.nodes) >= skepv1.LargeSwarm && manager != nil && manager != a && manager.silent(now)
-}
 
 func sooner(a, b time.Time) time.Time {
 	if a.Before(b) {
