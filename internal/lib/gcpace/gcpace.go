@@ -9,10 +9,9 @@ import (
 )
 
 const (
-	// largePercent is GOGC for the heap of a manager. It is mostly live data, so collect earlier than Go would.
-	// With 20,000 tasks that saves a sixth of the memory, for a few percent of CPU time.
-	largePercent = 50
-	// minGrowth is for small heaps, in bytes. With largePercent, a node would collect garbage after each few tasks.
+	// minPercent is Go's own default of GOGC.
+	minPercent = 100
+	// minGrowth is for small heaps, in bytes. With minPercent, a node would collect garbage after each few tasks.
 	minGrowth = 9 << 20
 	// maxPercent applies until a collection has measured the heap.
 	maxPercent = 200
@@ -39,7 +38,7 @@ func Run(ctx context.Context) {
 // percentFor returns GOGC for a live heap of this size. It rounds to tens, since each change stops all goroutines.
 func percentFor(live uint64) int {
 	percent := minGrowth * 100 / max(live, 1)
-	return int(min(max(percent/10*10, largePercent), maxPercent))
+	return int(min(max(percent/10*10, minPercent), maxPercent))
 }
 
 // nextCollection returns a channel that is closed after the next garbage collection.

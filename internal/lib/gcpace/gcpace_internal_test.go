@@ -10,7 +10,7 @@ import (
 )
 
 func TestPercentFor_letsSmallHeapsGrowMore(t *testing.T) {
-	for mib, want := range map[uint64]int{0: 200, 2: 200, 6: 150, 12: 70, 18: 50, 4000: 50} {
+	for mib, want := range map[uint64]int{0: 200, 2: 200, 6: 150, 12: 100, 4000: 100} {
 		if got := percentFor(mib << 20); got != want {
 			t.Errorf("GOGC for %d MiB = %d, want %d", mib, got, want)
 		}
@@ -26,7 +26,7 @@ func TestRun_followsTheHeapAndRestoresTheSetting(t *testing.T) {
 
 	collectUntil(t, maxPercent)
 	large := make([]byte, 64<<20)
-	collectUntil(t, largePercent)
+	collectUntil(t, minPercent)
 	runtime.KeepAlive(large)
 	collectUntil(t, maxPercent)
 
