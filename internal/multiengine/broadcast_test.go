@@ -39,7 +39,7 @@ func broadcasts(t *testing.T) map[string]func(*multiengine.Cluster) error {
 			return err
 		},
 		"system df": func(c *multiengine.Cluster) error {
-			_, err := c.Reporter.DiskUsage(t.Context(), nil, apiversion.Max)
+			_, err := c.Reporter.DiskUsage(t.Context(), nil, apiversion.Base)
 			return err
 		},
 	}

@@ -27,7 +27,7 @@ type networkEntry struct {
 
 func inspectNetwork(t *testing.T, c *multiengine.Cluster, ref string) networkEntry {
 	t.Helper()
-	body, err := c.Networks.InspectNetwork(t.Context(), ref, nil, apiversion.Max)
+	body, err := c.Networks.InspectNetwork(t.Context(), ref, nil, apiversion.Base)
 	if err != nil {
 		t.Fatalf("%s: %v", ref, err)
 	}
@@ -125,7 +125,7 @@ func TestNames_aBuiltInNetworkHasOneIDEverywhere(t *testing.T) {
 		t.Errorf("on the network are %s", body)
 	}
 	for _, one := range listed {
-		shown, err := c.Containers.Inspect(t.Context(), one.ID, nil, apiversion.Max)
+		shown, err := c.Containers.Inspect(t.Context(), one.ID, nil, apiversion.Base)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -186,7 +186,7 @@ func TestNames_inPruneResponsesAndDiskUsage(t *testing.T) {
 		e.Handle("GET", "/system/df", clustertest.Respond(`{"Containers":[{"Id":"a","Names":["/db/alias","/web"]}],"Volumes":[{"Name":"data","Driver":"local"}]}`))
 	}
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
-	usage, err := c.Reporter.DiskUsage(t.Context(), nil, apiversion.Max)
+	usage, err := c.Reporter.DiskUsage(t.Context(), nil, apiversion.Base)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,9 +37,9 @@ func TestRunHere_prefersThisMachinesObjectsOfAName(t *testing.T) {
 				t.Errorf("%s, with RunHere %t: got %s, %v", what, runHere, answer, err)
 			}
 		}
-		answer, err := c.Containers.Inspect(t.Context(), "agent", nil, apiversion.Max)
+		answer, err := c.Containers.Inspect(t.Context(), "agent", nil, apiversion.Base)
 		check("container", answer, err)
-		answer, err = c.Networks.InspectNetwork(t.Context(), "net", nil, apiversion.Max)
+		answer, err = c.Networks.InspectNetwork(t.Context(), "net", nil, apiversion.Base)
 		check("network", answer, err)
 		answer, err = c.Volumes.InspectVolume(t.Context(), "data", apiversion.Max)
 		check("volume", answer, err)

@@ -48,18 +48,18 @@ func TestCluster_concurrentUse(t *testing.T) {
 			}
 		}
 		_, _ = c.Containers.ExecEngine(ctx, clustertest.ID(fmt.Sprint(worker, round)))
-		_, _ = c.Containers.Inspect(ctx, name, nil, apiversion.Max)
+		_, _ = c.Containers.Inspect(ctx, name, nil, apiversion.Base)
 		_, _ = c.Containers.List(ctx, containers.ListOptions{All: true, Filters: apifilter.New("ancestor=busybox")})
 		_ = c.Rename(ctx, name, name+"-x")
 		_, _, _, _ = c.Reporter.Info(), c.Reporter.Stats(), c.APIVersion(), c.Builds.BuilderVersion(ctx)
 		_, _ = c.Networks.CreateNetwork(ctx, fmt.Appendf(nil, `{"Name":%q}`, name), apiversion.Max)
-		_, _ = c.Networks.InspectNetwork(ctx, name, nil, apiversion.Max)
+		_, _ = c.Networks.InspectNetwork(ctx, name, nil, apiversion.Base)
 		_ = c.Networks.RemoveNetwork(ctx, name)
 		_, _ = c.Volumes.CreateVolume(ctx, fmt.Appendf(nil, `{"Name":%q}`, name), apiversion.Max)
 		_, _ = c.Volumes.ListVolumes(t.Context(), apifilter.Args{})
 		_ = c.Volumes.RemoveVolume(ctx, name, true)
 		_, _ = c.Images.ListImages(ctx, images.ListOptions{})
-		_, _ = c.Reporter.DiskUsage(ctx, nil, apiversion.Max)
+		_, _ = c.Reporter.DiskUsage(ctx, nil, apiversion.Base)
 		_, _ = c.AnyEngine()
 		if worker%2 == 0 {
 			_ = c.Remove(ctx, name+"-x", url.Values{"force": {"1"}})

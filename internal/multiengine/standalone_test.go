@@ -69,7 +69,7 @@ func TestStandaloneSwarm_inspectsNetworksAndVolumesLikeTheEngine(t *testing.T) {
 		const network, volume = `{"Name":"net","Id":"x"}`, `{"Name":"data","Driver":"local"}`
 		e.Handle(http.MethodGet, "/networks/"+id, clustertest.Respond(network))
 		e.Handle(http.MethodGet, "/volumes/data", clustertest.Respond(volume))
-		got, err := c.Networks.InspectNetwork(t.Context(), "n1/net", nil, apiversion.Max)
+		got, err := c.Networks.InspectNetwork(t.Context(), "n1/net", nil, apiversion.Base)
 		if err != nil || (string(got) == network) != standalone {
 			t.Errorf("got the network %s, %v", got, err)
 		}

@@ -10,11 +10,12 @@ import (
 // Version is a Docker API version. The zero Version means "none asked for".
 type Version struct{ Major, Minor int }
 
-// The versions that skep speaks. Max is the newest whose answers it knows how
-// to merge over engines: from 1.52 on, events and disk usage have other shapes.
+// The versions that skep speaks. Base is the last one with the old formats of events, disk usage and inspects.
+// skep's own requests use at most Base, so that all engines answer them alike.
 var (
-	Min = Version{1, 24}
-	Max = Version{1, 51}
+	Min  = Version{1, 24}
+	Base = Version{1, 51}
+	Max  = Version{1, 56}
 )
 
 // Parse reads "MAJOR.MINOR".

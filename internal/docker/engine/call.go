@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/apiversion"
 )
@@ -22,8 +25,8 @@ type Request struct {
 	Body   io.Reader
 	// Length of Body in bytes; -1 when unknown. Ignored without a Body.
 	Length int64
-	// Version is the requested API version; zero means the newest version that both sides
-	// support. It is clamped to the range that the engine supports.
+	// Version is the client's API version; zero means apiversion.Base, for skep's own requests. The engine gets the
+	// nearest version that it supports. If a client's request would lose anything by that, it fails with ErrTooOld.
 	Version apiversion.Version
 	// Unversioned sends the request without a version. It is for requests that identify or probe
 	// the engine: after an upgrade, the engine may refuse all versions that it supported before.
@@ -43,6 +46,9 @@ const (
 func (e *Engine) httpRequest(ctx context.Context, r Request) (*http.Request, error) {
 	path := r.Path
 	if v := e.version(r.Version); !v.IsZero() && !r.Unversioned {
+		if err := e.checkVersion(&r, v); err != nil {
+			return nil, err
+		}
 		path = "/v" + v.String() + path
 	}
 	req, err := http.NewRequestWithContext(ctx, r.Method, requestURL(path, r.Query.Encode()).String(), r.Body)
@@ -70,29 +76,35 @@ func (e *Engine) version(want apiversion.Version) apiversion.Version {
 	if id == nil {
 		return apiversion.Version{}
 	}
-	high := id.API
-	if apiversion.Max.Less(high) {
-		high = apiversion.Max
-	}
-	if want.IsZero() {
-		want = high
-	}
-	// If the engine's oldest version is newer than ours, use the engine's oldest version: most
-	// of it will be compatible.
-	return want.Clamp(id.MinAPI, maxVersion(high, id.MinAPI))
+	return cmp.Or(want, apiversion.Base).Clamp(id.MinAPI, id.API)
 }
 
-func maxVersion(a, b apiversion.Version) apiversion.Version {
-	if a.Less(b) {
-		return b
+// ErrTooOld is wrapped by the error for a request that needs a newer API version than its engine has.
+var ErrTooOld = errdefs.ErrInvalidArgument.WithMessage("upgrade that engine")
+
+// checkVersion returns an error if r would lose anything in the version sent. It may replace the body by a copy.
+func (e *Engine) checkVersion(r *Request, sent apiversion.Version) (err error) {
+	if !sent.Less(r.Version) {
+		return nil
 	}
-	return a
+	asked := apiversion.Request{Version: r.Version, Route: r.Method + " " + r.Path, Query: r.Query}
+	if r.Body != nil && asked.HasFields() {
+		if asked.Body, err = ReadBody(r.Body); err != nil {
+			return fmt.Errorf("read request: %w", err)
+		}
+		r.Body = bytes.NewReader(asked.Body)
+	}
+	if needed, feature := asked.Needs(); sent.Less(needed) {
+		return fmt.Errorf("%s needs API %s, but the engine of %s has only %s: use that version in the client, or %w",
+			feature, needed, e.Name(), sent, ErrTooOld)
+	}
+	return nil
 }
 
 // Do sends a request and returns the engine's response, whatever its status. The caller closes
 // the body. ctx applies to the whole exchange. The call also ends early if the engine fails its
 // health checks before the response has begun, or if its node is lost later. Errors are an
-// *UnreachableError or the error of ctx.
+// *UnreachableError, ErrTooOld or the error of ctx.
 func (e *Engine) Do(ctx context.Context, r Request) (*http.Response, error) {
 	resp, err := e.send(ctx, r)
 	e.sent(ctx, &r, statusOf(resp), err)

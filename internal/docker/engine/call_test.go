@@ -40,7 +40,8 @@ func TestVersion_isClampedToTheEnginesRange(t *testing.T) {
 		asked                 apiversion.Version
 	}{
 		{"no version requested", "1.24", "1.41", "1.41", apiversion.Version{}},
-		{"no version requested from an engine newer than skep", "1.24", "1.99", apiversion.Max.String(), apiversion.Version{}},
+		{"no version requested from an engine newer than skep", "1.24", "1.99", "1.51", apiversion.Version{}},
+		{"the newest of both", "1.44", "1.56", "1.56", v("1.56")},
 		{"supported by both", "1.24", "1.41", "1.30", v("1.30")},
 		{"a client newer than the engine", "1.24", "1.41", "1.41", v("1.51")},
 		{"a client older than the engine", "1.40", "1.51", "1.40", v("1.30")},
@@ -61,6 +62,50 @@ func TestVersion_isClampedToTheEnginesRange(t *testing.T) {
 				t.Errorf("got the path %s, want /v%s/x", path, tc.want)
 			}
 		})
+	}
+}
+
+func TestVersion_isLoweredOnlyIfTheRequestLosesNothing(t *testing.T) {
+	f := newFake(t)
+	f.SetAPI("1.24", "1.48")
+	e, _ := healthy(t, f)
+	for _, tc := range []struct {
+		minor                  int
+		request, body, refusal string
+	}{
+		{56, "POST /containers/create", `{"HostConfig":{"Umask":null,"Annotations":{"a":"b"}}}`, ""},
+		{56, "POST /containers/create", `{"hostconfig":{"umask":0}}`, "Umask needs API 1.56"},
+		{55, "POST /containers/create", `{"HostConfig":{"Umask":0}}`, ""},
+		{56, "POST /containers/a/update", `{"Memory":1,"BlkioDeviceReadBps":null}`, ""},
+		{56, "POST /containers/a/update", `{"BlkioDeviceReadBps":[]}`, "needs API 1.55"},
+		{56, "POST /networks/a/connect", `{"EndpointConfig":{"MacAddress":"02:00:00:00:00:01"}}`, "needs API 1.54"},
+		{56, "POST /images/load?platform=a", "an archive", ""},
+		{56, "POST /images/load?platform=a&platform=b", "an archive", "more than one platform needs API 1.52"},
+		{56, "GET /images/get?platform=a&platform=b", "", "more than one platform needs API 1.52"},
+		{51, "DELETE /images/a/b?platforms=a", "", "the parameter platforms needs API 1.50"},
+		{56, "GET /images/a/b/attestations", "", "needs API 1.55"},
+		{51, "GET /system/df", "", ""},
+		{52, "GET /system/df", "", "has only 1.48"},
+		{56, "GET /containers/a/json", "", "the format of this answer needs API 1.52"},
+		{56, "GET /containers/json", "", ""},
+	} {
+		method, target, _ := strings.Cut(tc.request, " ")
+		u, err := url.Parse(target)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.Handle(method, u.Path, func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) })
+		var echo []byte
+		err = e.Call(t.Context(), engine.Request{
+			Method: method, Path: u.Path, Query: u.Query(), Version: apiversion.Version{Major: 1, Minor: tc.minor},
+			Body: strings.NewReader(tc.body), Length: int64(len(tc.body)),
+		}, nil, &echo)
+		switch {
+		case tc.refusal == "" && (err != nil || string(echo) != tc.body):
+			t.Errorf("%v: the engine has got %q: %v", tc, echo, err)
+		case tc.refusal != "" && (!errors.Is(err, engine.ErrTooOld) || !strings.Contains(err.Error(), tc.refusal)):
+			t.Errorf("%v: got %v", tc, err)
+		}
 	}
 }
 

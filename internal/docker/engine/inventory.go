@@ -73,7 +73,10 @@ type ContainerState struct {
 	ExitCode   int
 	StartedAt  time.Time
 	FinishedAt time.Time
-	Health     struct{ Status string }
+	Health     struct {
+		Status        string
+		FailingStreak int
+	}
 }
 
 // PublishedPort is an entry of Ports in the container list.
@@ -111,6 +114,7 @@ type HostConfig struct {
 	PortBindings map[string][]PortBinding // by "80/tcp"
 	VolumesFrom  []string
 	Links        []string
+	Annotations  map[string]string
 
 	Devices        []struct{ PathOnHost string }
 	DeviceRequests []DeviceRequest

@@ -3,6 +3,7 @@ package containers
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -26,6 +27,7 @@ type ListOptions struct {
 	Limit         int  // list only the newest containers, running or not; 0 for no limit
 	Before, Since string
 	Size          bool
+	Health        bool // add the field Health of API 1.52
 	Filters       apifilter.Args
 }
 
@@ -34,6 +36,7 @@ type Listing struct {
 	containers *Containers
 	chosen     []*state.Container
 	sizes      map[string]containerSize // by container ID; nil if not requested
+	health     bool
 }
 
 // List selects the containers of a list.
@@ -47,7 +50,7 @@ func (cs *Containers) List(ctx context.Context, o ListOptions) (*Listing, error)
 	if ids := o.Filters.Get("id"); ids != nil {
 		match.ids = cs.resolveIDPrefixes(ids, tasks)
 	}
-	l := &Listing{containers: cs, chosen: cs.selectContainers(match, tasks, o.Limit)}
+	l := &Listing{containers: cs, chosen: cs.selectContainers(match, tasks, o.Limit), health: o.Health}
 	if o.Size {
 		l.sizes = cs.sizes(ctx, l.chosen)
 	}
@@ -66,6 +69,10 @@ func (l *Listing) Write(w io.Writer) error {
 		}
 		// The entry usually fits into the free part of the buffer, so nothing is allocated.
 		entry := images.SetInListEntry(l.containers.appendEntry(out.AvailableBuffer(), found), found)
+		if l.health {
+			entry = rawjson.AppendString(append(entry[:len(entry)-1], `,"Health":{"Status":`...), healthOf(found))
+			entry = fmt.Appendf(entry, `,"FailingStreak":%d}}`, found.State.Health.FailingStreak)
+		}
 		if size, ok := l.sizes[found.ID]; ok {
 			entry = size.appendTo(entry)
 		}

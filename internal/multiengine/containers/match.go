@@ -34,7 +34,7 @@ type containerMatch struct {
 
 // containerFilters are the filters of `docker ps`, plus node.
 var containerFilters = []string{
-	"ancestor", "before", "exited", "expose", "health", "id", "isolation", "is-task", "label", "name",
+	"ancestor", "annotation", "before", "exited", "expose", "health", "id", "isolation", "is-task", "label", "name",
 	"network", "node", "publish", "since", "status", "volume",
 }
 
@@ -158,6 +158,7 @@ func (m *containerMatch) matches(c *state.Container) bool {
 		(m.ids == nil || m.ids[c.ID]) &&
 		(!f.Contains("name") || m.matchesName(c)) &&
 		f.MatchKVList("label", c.Labels) &&
+		f.MatchKVList("annotation", c.Host.Annotations) &&
 		(!m.ownProject || !m.isOtherMachines(c)) &&
 		(!f.Contains("node") || state.MatchesNode(f, c.Engine)) &&
 		(m.task == nil || *m.task == state.IsTask(c)) &&

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/multiengine/fanout"
@@ -22,6 +23,7 @@ import (
 type Options struct {
 	Since, Until time.Time // zero Since: from now on; zero Until: no end
 	Filters      apifilter.Args
+	Version      apiversion.Version // of the client
 }
 
 // errLagged is returned to subscribers that do not keep up.
@@ -43,7 +45,7 @@ func (b *Broker) Events(ctx context.Context, o Options, started func(), emit fun
 		if !matchesEvent(o.Filters, ev) {
 			return nil
 		}
-		return emit(eventView(ev, b.cluster.Config.NodeNames))
+		return emit(eventView(ev, o.Version, b.cluster.Config.NodeNames))
 	}
 	var sent eventSet
 	if !o.Since.IsZero() {
@@ -156,12 +158,17 @@ func (b *Broker) pastEvents(ctx context.Context, o Options) []sourcedEvent {
 	return past
 }
 
-// eventView returns the event as its engine sent it, with the node added. With nodeNames,
+// eventView returns the event in the format of version v, with the node added. With nodeNames,
 // the node is also appended to the image, for clients that read no other field.
-func eventView(ev sourcedEvent, nodeNames bool) json.RawMessage {
+func eventView(ev sourcedEvent, v apiversion.Version, nodeNames bool) json.RawMessage {
 	o, err := rawjson.ParseObject(ev.Raw)
 	if err != nil {
 		return ev.Raw
+	}
+	if apiversion.Base.Less(v) {
+		o.Delete("status")
+		o.Delete("id")
+		o.Delete("from")
 	}
 	node := state.NodeInfoOf(ev.from)
 	var image string

@@ -57,6 +57,8 @@ func statusOf(err error) int {
 	switch {
 	case errors.As(err, &status):
 		return status.Status
+	case errors.Is(err, engine.ErrTooOld):
+		return http.StatusBadRequest
 	case errors.As(err, &unreachable):
 		return http.StatusServiceUnavailable
 	case errors.Is(err, context.DeadlineExceeded):

@@ -2,11 +2,13 @@ package fanout
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/big"
 	"strconv"
 
+	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 )
 
@@ -16,6 +18,9 @@ func Merge(logger *slog.Logger, incomplete string, replies []Reply[*rawjson.Obje
 	done, failed := Split(replies)
 	if len(done) == 0 {
 		return nil, failed[0].Err
+	}
+	if err := TooOld(failed); err != nil {
+		return nil, err
 	}
 	if len(failed) > 0 {
 		logger.Warn(incomplete, "failed", Describe(failed))
@@ -31,9 +36,19 @@ func Merge(logger *slog.Logger, incomplete string, replies []Reply[*rawjson.Obje
 	return merged.Bytes(), nil
 }
 
+// TooOld returns the first error that is an engine.ErrTooOld. An answer must not just leave such an engine out.
+func TooOld(failed []Failure) error {
+	for _, f := range failed {
+		if errors.Is(f.Err, engine.ErrTooOld) {
+			return f.Err
+		}
+	}
+	return nil
+}
+
 // mergeAnswers merges the responses of several engines to the same request, including fields
-// unknown to this version of skep: arrays are concatenated, numbers are added, null is ignored,
-// and of any other type the first value is used. It modifies and returns the first of answers;
+// unknown to this version of skep: arrays are concatenated, numbers are added, objects are merged, null is
+// ignored, and of any other type the first value is used. It modifies and returns the first of answers;
 // there must be at least one.
 func mergeAnswers(answers []*rawjson.Object) (*rawjson.Object, error) {
 	merged := answers[0]
@@ -79,11 +94,27 @@ func mergeValues(values []json.RawMessage) (json.RawMessage, error) {
 		return values[0], nil
 	case c == '[':
 		return joinArrays(values)
+	case c == '{':
+		return mergeObjects(values)
 	case c == '-' || '0' <= c && c <= '9':
 		return addNumbers(values), nil
 	default:
 		return values[0], nil
 	}
+}
+
+func mergeObjects(values []json.RawMessage) (json.RawMessage, error) {
+	objects := []*rawjson.Object{{}}
+	for _, value := range values {
+		if o, err := rawjson.ParseObject(value); err == nil {
+			objects = append(objects, o)
+		}
+	}
+	merged, err := mergeAnswers(objects)
+	if err != nil {
+		return nil, err
+	}
+	return merged.Bytes(), nil
 }
 
 func joinArrays(arrays []json.RawMessage) (json.RawMessage, error) {

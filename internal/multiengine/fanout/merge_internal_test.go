@@ -19,7 +19,7 @@ func TestMergeAnswers(t *testing.T) {
 		{"fractions are added", []string{`{"n":0.5}`, `{"n":1}`}, `{"n":1.5}`},
 		{"null says nothing", []string{`{"a":null,"n":null}`, `{"a":["x"],"n":7}`, `{"a":null,"n":null}`}, `{"a":["x"],"n":7}`},
 		{"null of all stays null", []string{`{"a":null}`, `{"a":null}`}, `{"a":null}`},
-		{"of strings, booleans and objects the first counts", []string{`{"s":"a","b":true,"o":{"x":1}}`, `{"s":"b","b":false,"o":{"x":2}}`}, `{"s":"a","b":true,"o":{"x":1}}`},
+		{"objects are merged; of strings and booleans the first counts", []string{`{"s":"a","b":true,"o":{"x":1}}`, `{"s":"b","b":false,"o":{"x":2}}`}, `{"s":"a","b":true,"o":{"x":3}}`},
 		{"what only a later one says is kept", []string{`{"a":1}`, `{"new":["x"]}`, `{"new":["y"]}`}, `{"a":1,"new":["x","y"]}`},
 		{"what is of another kind than the first is left out", []string{`{"a":["x"],"n":1}`, `{"a":7,"n":"many"}`}, `{"a":["x"],"n":1}`},
 	} {

@@ -26,6 +26,7 @@ type ListOptions struct {
 	// SharedSize and Manifests request fields that the cached inventories lack, so each engine
 	// is queried.
 	SharedSize, Manifests bool
+	Identity              bool // of each of the manifests
 }
 
 // ListImages returns the images of all engines that answer as a JSON array, newest first. An
@@ -156,6 +157,9 @@ func (im *Images) fetchImageLists(ctx context.Context, o ListOptions, engines []
 	}
 	if o.Manifests {
 		query.Set("manifests", "1")
+	}
+	if o.Identity {
+		query.Set("identity", "1")
 	}
 	replies := fanout.Ask(ctx, engines, fanout.AnswerTimeout, func(ctx context.Context, e *engine.Engine) (engine.ImageSet, error) {
 		var body []byte

@@ -20,19 +20,12 @@ import (
 // usageTimeout is how long an engine may take to compute its disk usage.
 const usageTimeout = 60 * time.Second
 
-// usageTypesVersion is the first API version that can request disk usage by type.
-var usageTypesVersion = apiversion.Version{Major: 1, Minor: 42}
-
 // DiskUsage returns the disk usage of all reachable engines. An image that several engines
 // have is listed once for each, because each stores its own copy and can remove it
 // independently; the CLI computes its totals from that. The same applies to local volumes.
 // Images, volumes and build cache entries have a Node field; containers show their node in
 // their names.
-func (s *Reporter) DiskUsage(ctx context.Context, types []string, v apiversion.Version) ([]byte, error) {
-	query := url.Values{}
-	if len(types) > 0 && !v.Less(usageTypesVersion) {
-		query["type"] = types
-	}
+func (s *Reporter) DiskUsage(ctx context.Context, query url.Values, v apiversion.Version) ([]byte, error) {
 	replies := fanout.Ask(ctx, s.cluster.Answering(), usageTimeout, func(ctx context.Context, e *engine.Engine) (*rawjson.Object, error) {
 		var body []byte
 		err := e.Call(ctx, engine.Request{Method: http.MethodGet, Path: "/system/df", Query: query, Version: v}, nil, &body)
@@ -72,7 +65,14 @@ func usageView(e *engine.Engine, body []byte, nodeNames bool) (*rawjson.Object, 
 		},
 		"Volumes": editVolume,
 	} {
-		if err := editEach(usage, key, edit); err != nil {
+		err := editEach(usage, key, edit)
+		// Since API 1.52, the list of Images is in ImageUsage, and so on.
+		key = strings.TrimSuffix(key, "s") + "Usage"
+		if totals, invalid := usage.Object(key); err == nil && invalid == nil && totals.Len() > 0 {
+			err = editEach(totals, "Items", edit)
+			usage.SetRaw(key, totals.Bytes())
+		}
+		if err != nil {
 			return nil, fmt.Errorf("engine %s: disk usage: %w", e.Name(), err)
 		}
 	}

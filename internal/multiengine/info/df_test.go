@@ -3,6 +3,7 @@ package info_test
 import (
 	"encoding/json"
 	"net/http"
+	"net/url"
 	"slices"
 	"testing"
 
@@ -42,7 +43,7 @@ func TestDiskUsage_omitsUnresponsiveEngines(t *testing.T) {
 	engines[0].Fail("GET", "/system/df", http.StatusInternalServerError, "a disk usage operation is already running")
 	engines[1].Handle("GET", "/system/df", clustertest.Respond(`{"LayersSize":30,"Images":[]}`))
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
-	got, err := c.Reporter.DiskUsage(t.Context(), []string{"image"}, apiversion.Version{Major: 1, Minor: 42})
+	got, err := c.Reporter.DiskUsage(t.Context(), url.Values{"type": {"image"}}, apiversion.Version{Major: 1, Minor: 42})
 	if err != nil || string(got) != `{"LayersSize":30,"Images":[]}` {
 		t.Errorf("%s, %v", got, err)
 	}
@@ -53,7 +54,7 @@ func TestDiskUsage_omitsUnresponsiveEngines(t *testing.T) {
 
 func TestDiskUsage_withoutEnginesIsEmpty(t *testing.T) {
 	c := enginetest.Cluster(t, multiengine.Config{})
-	got, err := c.Reporter.DiskUsage(t.Context(), nil, apiversion.Max)
+	got, err := c.Reporter.DiskUsage(t.Context(), nil, apiversion.Base)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,7 +29,7 @@ func TestConfigOnlyNetworks_inASwarm(t *testing.T) {
 		t.Errorf("the container is not on this manager's node, which has the configuration: %v", err)
 	}
 	other := clustertest.CreateNetwork(t, c, `{"Name":"n2/conf","ConfigOnly":true}`)
-	body, err := c.Networks.InspectNetwork(t.Context(), "conf", nil, apiversion.Max)
+	body, err := c.Networks.InspectNetwork(t.Context(), "conf", nil, apiversion.Base)
 	if err != nil || !strings.Contains(string(body), own) {
 		t.Errorf("inspect does not show this manager's network: %s, %v", body, err)
 	}

@@ -126,7 +126,7 @@ func TestNetworks_ofComposeKeepTheirName(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
 	c := enginetest.Cluster(t, multiengine.Config{NodeNames: true}, engines...)
 	clustertest.CreateNetwork(t, c, `{"Name":"app_default","Labels":{"com.docker.compose.project":"app","com.docker.compose.network":"default"}}`)
-	body, err := c.Networks.InspectNetwork(t.Context(), "app_default", nil, apiversion.Max)
+	body, err := c.Networks.InspectNetwork(t.Context(), "app_default", nil, apiversion.Base)
 	if err != nil {
 		t.Fatal(err)
 	}

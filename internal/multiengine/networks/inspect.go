@@ -47,6 +47,9 @@ func (ns *Networks) InspectNetwork(ctx context.Context, ref string, query url.Va
 		return o, nil
 	})
 	done, failed := fanout.Split(replies)
+	if err := fanout.TooOld(failed); err != nil {
+		return nil, err
+	}
 	if len(done) == 0 {
 		if err := failed[0].Err; !errdefs.IsNotFound(err) {
 			return nil, err

@@ -109,7 +109,7 @@ func TestInspectNetwork_findsByNameAndID(t *testing.T) {
 		{ref: "bridge", err: "network bridge is ambiguous, it may be any of: n1/bridge, n2/bridge, n3/bridge; give its NODE/name or more of its ID"},
 	} {
 		t.Run(test.ref, func(t *testing.T) {
-			body, err := c.Networks.InspectNetwork(t.Context(), test.ref, nil, apiversion.Max)
+			body, err := c.Networks.InspectNetwork(t.Context(), test.ref, nil, apiversion.Base)
 			if test.err != "" {
 				if err == nil || err.Error() != test.err {
 					t.Errorf("got %s, %v", body, err)
@@ -125,7 +125,7 @@ func TestInspectNetwork_findsByNameAndID(t *testing.T) {
 			}
 		})
 	}
-	if _, err := c.Networks.InspectNetwork(t.Context(), "wide", url.Values{"scope": {"local"}}, apiversion.Max); !errdefs.IsNotFound(err) {
+	if _, err := c.Networks.InspectNetwork(t.Context(), "wide", url.Values{"scope": {"local"}}, apiversion.Base); !errdefs.IsNotFound(err) {
 		t.Errorf("another scope: %v", err)
 	}
 }
@@ -137,7 +137,7 @@ func TestInspectNetwork_mergesTheContainersOfAllEngines(t *testing.T) {
 		"one":{"Name":"web.1","EndpointID":"e1"},"ep-e2":{"Name":"","EndpointID":"e2"},"ep-e9":{"Name":"","EndpointID":"e9"}}}`))
 	engines[1].Handle("GET", path, clustertest.Respond(`{"Name":"wide","Scope":"swarm","Containers":{
 		"two":{"Name":"web.2","EndpointID":"e2","New":1},"ep-e1":{"Name":"","EndpointID":"e1"}}}`))
-	got, err := c.Networks.InspectNetwork(t.Context(), "wide", nil, apiversion.Max)
+	got, err := c.Networks.InspectNetwork(t.Context(), "wide", nil, apiversion.Base)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func TestInspectNetwork_namesTheUnresponsiveNode(t *testing.T) {
 	c := enginetest.Cluster(t, clustertest.Impatient(), engines...)
 	engines[1].Freeze()
 	enginetest.WaitUnhealthy(t, c, 1)
-	_, err := c.Networks.InspectNetwork(t.Context(), "net", nil, apiversion.Max)
+	_, err := c.Networks.InspectNetwork(t.Context(), "net", nil, apiversion.Base)
 	if !errdefs.IsUnavailable(err) || !strings.HasPrefix(err.Error(), "network n2/net is on node n2, which does not answer: ") {
 		t.Errorf("got %v", err)
 	}

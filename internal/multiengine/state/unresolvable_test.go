@@ -39,7 +39,7 @@ func TestMembers_anEngineWhoseNameDoesNotResolve(t *testing.T) {
 	c, lists := clustertest.Follow(t, multiengine.Config{}, e)
 	lists <- []string{e.Address()}
 	enginetest.WaitHealthy(t, c, 1)
-	body, err := c.Containers.Inspect(t.Context(), "web", nil, apiversion.Max)
+	body, err := c.Containers.Inspect(t.Context(), "web", nil, apiversion.Base)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -231,7 +231,7 @@ func (vs *Volumes) withPlugin(engines []*engine.Engine, name string) ([]*engine.
 	plugin := state.Plugin{Kind: state.VolumePlugin, Name: name}
 	having, err := vs.cluster.EnginesWithPlugin(plugin)
 	if err != nil {
-		return nil, fmt.Errorf("%w; to try a node all the same, name the volume NODE/NAME", err)
+		return nil, state.Errorf(errdefs.ErrNotFound, "%v; to try a node all the same, name the volume NODE/NAME", err)
 	}
 	engines = slices.DeleteFunc(engines, func(e *engine.Engine) bool { return !slices.Contains(having, e) })
 	if len(engines) == 0 {

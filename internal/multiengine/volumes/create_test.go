@@ -177,7 +177,7 @@ func TestCreateVolume_leavesOutNodesWithoutThePlugin(t *testing.T) {
 		t.Errorf("n1 has %v, and n2 %v; want the volume on n2 only", n1, n2)
 	}
 	_, err := c.Volumes.CreateVolume(t.Context(), []byte(`{"Name":"new","Driver":"other"}`), apiversion.Max)
-	if !strings.Contains(clustertest.ErrText(err), "no node has the volume plugin other enabled") {
+	if !errdefs.IsNotFound(err) || !strings.Contains(clustertest.ErrText(err), "no node has the volume plugin other enabled") {
 		t.Errorf("a plugin that no node has: %v", err)
 	}
 	createVolume(t, c, `{"Name":"n1/new","Driver":"other"}`) // its engine decides

@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/apifilter"
+	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine/containers"
@@ -24,7 +25,7 @@ func (c *Router) list(w http.ResponseWriter, r *http.Request, _ map[string]strin
 	limit, _ := strconv.Atoi(query.Get("limit")) // like engines, treat an invalid number as no limit
 	list, err := c.cluster.Containers.List(r.Context(), containers.ListOptions{
 		All: dockerapi.Bool(r, "all"), Limit: limit, Before: query.Get("before"), Since: query.Get("since"),
-		Size: dockerapi.Bool(r, "size"), Filters: filters,
+		Size: dockerapi.Bool(r, "size"), Health: apiversion.Base.Less(dockerapi.VersionOf(r)), Filters: filters,
 	})
 	if err != nil {
 		return err

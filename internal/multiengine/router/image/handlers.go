@@ -31,6 +31,7 @@ func (i *Router) list(w http.ResponseWriter, r *http.Request, _ map[string]strin
 	list, err := i.cluster.Images.ListImages(r.Context(), images.ListOptions{
 		All: dockerapi.Bool(r, "all"), Filters: filters, Version: version,
 		SharedSize: dockerapi.Bool(r, "shared-size"), Manifests: dockerapi.Bool(r, "manifests"),
+		Identity: dockerapi.Bool(r, "identity"),
 	})
 	if err != nil {
 		return err

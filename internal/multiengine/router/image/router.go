@@ -30,6 +30,7 @@ func (i *Router) Routes() []dockerapi.Route {
 
 		{Method: http.MethodGet, Path: name + "/json", Handler: i.inspect("/json")},
 		{Method: http.MethodGet, Path: name + "/history", Handler: i.inspect("/history")},
+		{Method: http.MethodGet, Path: name + "/attestations", Handler: i.inspect("/attestations")},
 		{Method: http.MethodGet, Path: name + "/get", Handler: i.saveOne},
 		{Method: http.MethodPost, Path: name + "/push", Handler: i.push},
 		{Method: http.MethodPost, Path: name + "/tag", Handler: i.tag},

@@ -84,7 +84,7 @@ func TestRoutes(t *testing.T) {
 		t.Run(test.method+" "+test.path, func(t *testing.T) {
 			b := new(backend)
 			h := dockerapi.NewHandler(dockerapi.Options{
-				Logger: slog.New(slog.DiscardHandler), APIVersion: func() apiversion.Version { return apiversion.Max },
+				Logger: slog.New(slog.DiscardHandler), APIVersion: func() apiversion.Version { return apiversion.Base },
 			}, network.New(b))
 			r := httptest.NewRequest(test.method, test.path, strings.NewReader(test.body))
 			if test.body != "" {

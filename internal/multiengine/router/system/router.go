@@ -3,10 +3,14 @@
 package system
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
+	"mime"
 	"net/http"
 	"runtime"
 	"strconv"
+	"strings"
 
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
@@ -99,13 +103,15 @@ func (s *Router) events(w http.ResponseWriter, r *http.Request, _ map[string]str
 	}
 	flush := http.NewResponseController(w).Flush
 	started := false
-	err = s.cluster.Broker.Events(r.Context(), events.Options{Since: since, Until: until, Filters: filters}, func() {
+	contentType, separator := eventFormat(r)
+	options := events.Options{Since: since, Until: until, Filters: filters, Version: dockerapi.VersionOf(r)}
+	err = s.cluster.Broker.Events(r.Context(), options, func() {
 		started = true
-		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Content-Type", contentType)
 		w.WriteHeader(http.StatusOK)
 		_ = flush()
 	}, func(ev json.RawMessage) error {
-		if _, err := w.Write(append(ev, '\n')); err != nil {
+		if _, err := fmt.Fprintf(w, "%s%s\n", separator, ev); err != nil {
 			return err
 		}
 		return flush()
@@ -116,8 +122,25 @@ func (s *Router) events(w http.ResponseWriter, r *http.Request, _ map[string]str
 	return err
 }
 
+// eventFormat returns the content type of an event stream, and the text before each event.
+func eventFormat(r *http.Request) (contentType, separator string) {
+	separators := map[string]string{"application/jsonl": "", "application/x-ndjson": "", "application/json-seq": "\x1e"}
+	contentType, best := "application/json", 0.0
+	if apiversion.Base.Less(dockerapi.VersionOf(r)) {
+		contentType = "application/jsonl"
+	}
+	for accepted := range strings.SplitSeq(strings.Join(r.Header["Accept"], ","), ",") {
+		name, parameters, _ := mime.ParseMediaType(accepted)
+		weight, _ := strconv.ParseFloat(cmp.Or(parameters["q"], "1"), 64)
+		if _, known := separators[name]; known && weight > best {
+			contentType, best = name, weight
+		}
+	}
+	return contentType, separators[contentType]
+}
+
 func (s *Router) diskUsage(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
-	usage, err := s.cluster.Reporter.DiskUsage(r.Context(), r.URL.Query()["type"], dockerapi.VersionOf(r))
+	usage, err := s.cluster.Reporter.DiskUsage(r.Context(), r.URL.Query(), dockerapi.VersionOf(r))
 	if err != nil {
 		return err
 	}

@@ -89,7 +89,7 @@ var readablePaths = regexp.MustCompile(`^(` + strings.Join([]string{
 	`/containers/.+/(json|logs|stats|top|changes|export|archive|checkpoints)`,
 	`/exec/[^/]+/json`,
 	`/images/(json|get|search)`,
-	`/images/.+/(json|get|history)`,
+	`/images/.+/(json|get|history|attestations)`,
 	`/distribution/.+/json`,
 	`/(networks|volumes)(/.+)?`,
 	doctorPath,

@@ -85,7 +85,7 @@ func TestManagerHandler_keepsTheLimitsOfReadAndNoneOnEveryRoute(t *testing.T) {
 	readable := strings.Fields(`/_ping /version /info /events /system/df /skep/networks /exec/x/json
 		/containers/json /containers/x/json /containers/x/logs /containers/x/stats /containers/x/top
 		/containers/x/changes /containers/x/export /containers/x/archive /containers/x/checkpoints
-		/images/json /images/get /images/search /images/x/json /images/x/get /images/x/history /distribution/x/json`)
+		/images/json /images/get /images/search /images/x/json /images/x/get /images/x/history /images/x/attestations /distribution/x/json`)
 	n := newManagedNode(t, engineproxy.Config{})
 	for _, route := range allRoutes() {
 		listed := strings.HasPrefix(route.path, "/networks") || strings.HasPrefix(route.path, "/volumes")

@@ -116,12 +116,18 @@ func (p *Proxy) swarmHasNetwork(ctx context.Context, name string) bool {
 }
 
 // inspectNetwork prefers an engine's network to a swarm network of the same name, unless
-// the request has scope=swarm.
+// the request names a scope.
 func (p *Proxy) inspectNetwork(w http.ResponseWriter, r *http.Request, ref string) error {
-	if r.URL.Query().Get("scope") == "swarm" {
+	scope := r.URL.Query().Get("scope")
+	switch {
+	case !p.swarm.Manages():
+		return p.forward(w, r)
+	case scope == "swarm":
 		return p.showNetwork(w, r, ref)
-	}
-	if !p.swarm.Manages() {
+	case scope != "":
+		if standIn, _ := p.standIn(r, ref); standIn != nil { // after an error, forward fails too
+			return errdefs.ErrNotFound.WithMessage("network " + ref + " not found")
+		}
 		return p.forward(w, r)
 	}
 	return p.engineOrSwarm(w, r, ref, func(ref string) error { return p.showNetwork(w, r, ref) })
@@ -129,7 +135,10 @@ func (p *Proxy) inspectNetwork(w http.ResponseWriter, r *http.Request, ref strin
 
 // showNetwork writes a swarm network, with the containers that it has on this node.
 func (p *Proxy) showNetwork(w http.ResponseWriter, r *http.Request, ref string) error {
-	found, err := p.swarm.Network(r.Context(), ref, dockerapi.Bool(r, "verbose"))
+	given, _, _ := apiversion.CutPath(r.URL.Path)
+	version, _ := apiversion.Parse(given) // zero if the path has none
+	withStatus := apiversion.Base.Less(cmp.Or(version, p.apiVersion()))
+	found, err := p.swarm.Network(r.Context(), ref, dockerapi.Bool(r, "verbose"), withStatus)
 	if err != nil {
 		return err
 	}
@@ -154,10 +163,9 @@ func (p *Proxy) showNetwork(w http.ResponseWriter, r *http.Request, ref string) 
 // standIn returns the engine's network ref if it implements a swarm network, and nil
 // otherwise.
 func (p *Proxy) standIn(r *http.Request, ref string) (*rawjson.Object, error) {
-	_, path, _ := apiversion.CutPath(r.URL.Path)
 	question := p.engine.outgoing(r)
 	question.Method, question.Body, question.ContentLength = http.MethodGet, http.NoBody, 0
-	question.URL.Path = strings.TrimSuffix(r.URL.Path, path) + "/networks/" + ref
+	question.URL.Path = "/networks/" + ref // without a version, it gets one that all engines have
 	question.URL.RawPath, question.URL.RawQuery = "", ""
 	resp, err := p.ask(question)
 	if err != nil {

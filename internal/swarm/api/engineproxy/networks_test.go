@@ -194,6 +194,8 @@ func TestNetworks_findsSwarmAndEngineNetworks(t *testing.T) {
 	}
 	s.wants("GET", "/networks/bridge", "", 200, `{"Name":"bridge","Id":"b","Unknown":1}`)
 	s.wants("GET", "/networks/host?scope=swarm", "", 200, `"Name":"host"`) // docker service create --network host sends this
+	s.wants("GET", "/v1.52/networks/ov1", "", 200, `"10.7.0.0/24":{"IPsInUse":4,"DynamicIPsAvailable":252}`)
+	s.wants("GET", "/networks/ov1?scope=local", "", 404, `network ov1 not found`)
 	s.wants("GET", "/networks/nope?scope=swarm", "", 404, `network nope not found`)
 	s.wants("GET", "/networks/nope", "", 404, `the engine has not found it`)
 }

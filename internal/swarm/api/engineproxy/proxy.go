@@ -107,7 +107,7 @@ func New(cfg Config) (*Proxy, error) {
 	options.Audit.TaskOf = upstream.taskOf
 	p.auditLog, p.cutExecs = options.Audit.Log, options.CutExecs
 	// On workers, clients use the engine's API versions, which may be newer than any that
-	// skep knows. They may keep using those when the node becomes a manager.
+	// skep knows. On managers, checkVersion refuses those.
 	options.MaxVersion = apiversion.Version{Major: 1, Minor: 999}
 	if options.Logger == nil {
 		options.Logger = cfg.Logger

@@ -48,13 +48,13 @@ func newUpstream(address engine.Address, with *tls.Config) *upstream {
 	return u
 }
 
-// apiVersion returns the engine's newest API version, or apiversion.Max if it is not
+// apiVersion returns the engine's newest API version, or apiversion.Base if it is not
 // known yet.
 func (u *upstream) apiVersion() apiversion.Version {
 	if known := u.supported.Load(); known != nil {
 		return known.newest
 	}
-	return apiversion.Max
+	return apiversion.Base
 }
 
 // versions returns the range of API versions that the engine supports. It sends a request
@@ -81,19 +81,6 @@ func (u *upstream) versions(ctx context.Context) (oldest, newest apiversion.Vers
 	}
 	u.supported.Store(&known)
 	return known.oldest, known.newest
-}
-
-// refreshVersion asks the engine for its newest API version. The known one stays if it does not answer in time.
-func (u *upstream) refreshVersion(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, enginePingWait)
-	defer cancel()
-	question, err := http.NewRequestWithContext(ctx, http.MethodHead, "http://engine/_ping", http.NoBody)
-	if err != nil {
-		return
-	}
-	if resp, err := u.ask(question); err == nil {
-		_ = resp.Body.Close()
-	}
 }
 
 // recordVersion records the API version in the header of an engine's response.

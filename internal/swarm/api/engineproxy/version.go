@@ -36,8 +36,8 @@ func (p *Proxy) apiVersion() apiversion.Version {
 	return p.engine.apiVersion()
 }
 
-// checkVersion returns an error if a manager is asked for an API version that neither skep nor its engine has. Such a
-// request would be converted to another version, and lose fields in silence. On other nodes, the engine refuses it.
+// checkVersion returns an error if a manager is asked for an API version that skep does not know. On other nodes, the
+// engine decides.
 func (p *Proxy) checkVersion(r *http.Request) error {
 	given, _, _ := apiversion.CutPath(r.URL.Path)
 	want, err := apiversion.Parse(given)
@@ -47,23 +47,11 @@ func (p *Proxy) checkVersion(r *http.Request) error {
 	case want.Less(apiversion.Min):
 		return errdefs.ErrInvalidArgument.WithMessage("client version " + given + " is too old. " +
 			"Minimum supported API version is " + apiversion.Min.String() + ", please upgrade your client")
-	case !p.newestVersion().Less(want):
-		return nil
-	}
-	p.engine.refreshVersion(r.Context()) // the engine may have been upgraded
-	if newest := p.newestVersion(); newest.Less(want) {
+	case apiversion.Max.Less(want):
 		return errdefs.ErrInvalidArgument.WithMessage(
-			"client version " + given + " is too new. Maximum supported API version is " + newest.String())
+			"client version " + given + " is too new. Maximum supported API version is " + apiversion.Max.String())
 	}
 	return nil
-}
-
-// newestVersion returns the newest API version that a manager accepts.
-func (p *Proxy) newestVersion() apiversion.Version {
-	if own := p.engine.apiVersion(); apiversion.Max.Less(own) {
-		return own
-	}
-	return apiversion.Max
 }
 
 // askOwn sends a request to this node's own engine.

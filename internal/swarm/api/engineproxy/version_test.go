@@ -43,8 +43,8 @@ func TestVersion_managerAdvertisesCommonVersion(t *testing.T) {
 		"/auth": "/auth",
 	})
 	s.wants("GET", "/v1.10/info", "", 400, "is too old")
-	for _, path := range []string{"/v9.99/info", "/v1.55/containers/json", "/v1.99/services", "/v1.99/_ping"} {
-		s.wants("GET", path, "", 400, "is too new. Maximum supported API version is 1.54")
+	for _, path := range []string{"/v9.99/info", "/v1.57/containers/json", "/v1.99/services", "/v1.99/_ping"} {
+		s.wants("GET", path, "", 400, "is too new. Maximum supported API version is 1.56")
 	}
 }
 

@@ -3,12 +3,14 @@ package swarmapi
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
 	"github.com/moby/moby/api/types/network"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/allocator/ipam"
 )
 
 // usedNetworks returns the IDs of all networks to which a service or a container is
@@ -36,8 +38,7 @@ func usedNetworks(ctx context.Context, control swarmv1.ControlClient) (map[strin
 	return used, nil
 }
 
-// describeNetwork adds the services on a network, their tasks, and the nodes on which it
-// exists.
+// describeNetwork adds the services on a network, their tasks, the nodes on which it exists, and its status.
 func describeNetwork(ctx context.Context, control swarmv1.ControlClient, n *network.Inspect) error {
 	nodes, err := control.ListNodes(ctx, &swarmv1.ListNodesRequest{})
 	if err != nil {
@@ -52,9 +53,11 @@ func describeNetwork(ctx context.Context, control swarmv1.ControlClient, n *netw
 		return err
 	}
 	used := map[string]bool{} // by node ID
+	var attachments []*swarmv1.NetworkAttachment
 	for _, t := range slices.Concat(tasks, containers) {
 		if _, on := networkTask(n, t); on && t.GetStatus().GetState() <= swarmv1.TaskState_RUNNING {
-			used[t.GetNodeId()] = true
+			used[t.GetNodeId()] = used[t.GetNodeId()] || t.GetDesiredState() <= swarmv1.TaskState_COMPLETE
+			attachments = append(attachments, t.GetNetworks()...)
 		}
 	}
 	isThis := func(a *swarmv1.NetworkAttachment) bool { return a.GetNetwork().GetId() == n.ID }
@@ -62,9 +65,43 @@ func describeNetwork(ctx context.Context, control swarmv1.ControlClient, n *netw
 		if used[node.GetId()] || slices.ContainsFunc(node.GetAttachments(), isThis) {
 			ip, _ := netip.ParseAddr(node.GetStatus().GetAddr())
 			n.Peers = append(n.Peers, network.PeerInfo{Name: node.GetId()[:min(12, len(node.GetId()))], IP: ip})
+			attachments = append(attachments, node.GetAttachments()...)
 		}
 	}
+	n.Status = networkStatus(n, attachments)
 	return nil
+}
+
+// networkStatus counts the used and free addresses of a network with its services.
+func networkStatus(n *network.Inspect, attachments []*swarmv1.NetworkAttachment) *network.Status {
+	var held []netip.Addr
+	for _, s := range n.Services {
+		held = append(held, s.VIP)
+	}
+	for _, a := range attachments {
+		for _, text := range a.GetAddresses() {
+			if p, err := netip.ParsePrefix(text); err == nil && a.GetNetwork().GetId() == n.ID {
+				held = append(held, p.Addr())
+			}
+		}
+	}
+	subnets := network.SubnetStatuses{}
+	for _, c := range n.IPAM.Config {
+		if !c.Subnet.IsValid() {
+			continue
+		}
+		pool, used := ipam.NewPool(c.Subnet, c.IPRange), uint64(1) // the subnet's own address
+		if c.Subnet.Addr().Is4() {
+			used++ // the broadcast address
+		}
+		for _, a := range slices.AppendSeq(append(held, c.Gateway), maps.Values(c.AuxAddress)) {
+			if pool.Reserve(a) {
+				used++
+			}
+		}
+		subnets[c.Subnet] = network.SubnetStatus{IPsInUse: used, DynamicIPsAvailable: pool.Available()}
+	}
+	return &network.Status{IPAM: network.IPAMStatus{Subnets: subnets}}
 }
 
 // attachedContainers returns the tasks that stand for containers in attachable networks.
@@ -74,7 +111,7 @@ func attachedContainers(ctx context.Context, control swarmv1.ControlClient) ([]*
 	return list.GetTasks(), err
 }
 
-// describeServices adds the services on a network and their running tasks. It returns all their wanted tasks.
+// describeServices adds the services on a network and their running tasks. It returns all their tasks.
 func describeServices(
 	ctx context.Context, control swarmv1.ControlClient, n *network.Inspect, nodes []*swarmv1.Node,
 ) ([]*swarmv1.Task, error) {
@@ -97,16 +134,14 @@ func describeServices(
 	if len(names) == 0 {
 		return nil, nil
 	}
-	request := &swarmv1.ListTasksRequest{Filters: &swarmv1.ListTasksRequest_Filters{DesiredStates: []swarmv1.TaskState{swarmv1.TaskState_RUNNING, swarmv1.TaskState_COMPLETE}}}
-	for id := range names {
-		request.Filters.ServiceIds = append(request.Filters.ServiceIds, id)
-	}
-	tasks, err := control.ListTasks(ctx, request)
+	filters := &swarmv1.ListTasksRequest_Filters{ServiceIds: slices.Collect(maps.Keys(names))}
+	tasks, err := control.ListTasks(ctx, &swarmv1.ListTasksRequest{Filters: filters})
 	if err != nil {
 		return nil, err
 	}
 	for _, t := range tasks.GetTasks() {
-		if backend, on := networkTask(n, t); on && t.GetStatus().GetState() == swarmv1.TaskState_RUNNING {
+		wanted := t.GetDesiredState() <= swarmv1.TaskState_COMPLETE
+		if backend, on := networkTask(n, t); on && wanted && t.GetStatus().GetState() == swarmv1.TaskState_RUNNING {
 			backend.Info = map[string]string{"Host IP": hosts[t.GetNodeId()]}
 			info := n.Services[names[t.GetServiceId()]]
 			info.Tasks = append(info.Tasks, backend)

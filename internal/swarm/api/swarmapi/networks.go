@@ -59,8 +59,8 @@ func (s *Router) allNetworks(ctx context.Context) (swarmv1.ControlClient, []*swa
 }
 
 // Network returns a swarm network by ID, name or ID prefix. With verbose, it includes
-// services, tasks and nodes.
-func (s *Router) Network(ctx context.Context, ref string, verbose bool) (network.Inspect, error) {
+// services, tasks and nodes. withStatus counts its addresses, and is only for users that see all stacks.
+func (s *Router) Network(ctx context.Context, ref string, verbose, withStatus bool) (network.Inspect, error) {
 	ctx, cancel := context.WithTimeout(ctx, infoTimeout)
 	defer cancel()
 	control, all, err := s.allNetworks(ctx)
@@ -72,8 +72,14 @@ func (s *Router) Network(ctx context.Context, ref string, verbose bool) (network
 		return network.Inspect{}, err
 	}
 	out := convert.Network(found)
-	if verbose {
+	if verbose || withStatus {
 		err = describeNetwork(ctx, control, &out)
+	}
+	if !verbose {
+		out.Services, out.Peers = nil, nil
+	}
+	if !withStatus {
+		out.Status = nil
 	}
 	return out, err
 }

@@ -98,9 +98,6 @@ func New(n *node.Node, cfg Config) (*Engine, error) {
 	}
 	options := cfg.Options
 	options.APIVersion = e.cluster.APIVersion
-	// Requests are translated to the API version of each engine, so clients may use newer
-	// versions.
-	options.MaxVersion = apiversion.Version{Major: 1, Minor: 999}
 	e.Handler = dockerapi.Routes(options, router.All(e.cluster)...)
 	return e, nil
 }

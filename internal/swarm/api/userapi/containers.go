@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/taskfilter"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/access/scope"
@@ -69,6 +70,10 @@ func (a *API) listContainers(w http.ResponseWriter, r request) error {
 	var shown fields
 	if !r.user.Role.Includes(access.Deployer) {
 		shown = listFields()
+		// The filter would reveal values that the list hides. The full API reports invalid filters.
+		if filters, _ := apifilter.Parse(query.Get("filters")); filters.Contains("annotation") {
+			return access.Denied("the role %s sees no annotations, and cannot filter by them", r.user.Role)
+		}
 	}
 	listed := 0
 	return a.filter(w, out, func(body []byte) ([]byte, error) {

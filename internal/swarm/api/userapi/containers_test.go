@@ -61,6 +61,7 @@ func TestInspect_showsViewersOnlyTheListedFields(t *testing.T) {
 	hasOnly(t, m.must(access.ReadingTask(), "GET /containers/id-shop_web/json", ""), wanted, "password")
 	hasOnly(t, m.must(deployer(), "GET /containers/shop_web/json", ""), append(wanted, "password"))
 	m.refused(viewer(), "GET /containers/shop_web/top?ps_args=auxe", "", 403, "ps_args")
+	m.refused(viewer(), `GET /containers/json?filters={"annotation":["a=b"]}`, "", 403, "sees no annotations")
 }
 
 func TestExec_isNeverPrivileged(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/access"
@@ -30,7 +32,10 @@ func (a *API) inspectNetwork(w http.ResponseWriter, r request) error {
 	if r.user.SeesAll() {
 		return a.pass(w, r)
 	}
-	found, err := a.swarm.Network(r.Context(), r.name, dockerapi.Bool(r.Request, "verbose"))
+	if scope := r.URL.Query().Get("scope"); scope != "" && scope != "swarm" {
+		return errdefs.ErrNotFound.WithMessage("network " + r.name + " not found")
+	}
+	found, err := a.swarm.Network(r.Context(), r.name, dockerapi.Bool(r.Request, "verbose"), false)
 	if err != nil {
 		return err
 	}

@@ -47,6 +47,7 @@ GET /images/search
 GET /images/viz
 DELETE /images/{}
 POST /images/{}/copy
+GET /images/{}/attestations
 GET /images/{}/get
 GET /images/{}/history
 POST /images/{}/push
