@@ -10,6 +10,7 @@ export SKEP_BIN ?= $(CURDIR)/bin/skep
 # packages). $DOCKERD, if set, is used instead.
 export ENGINE ?= system
 OLDEST_ENGINE = 20.10
+LATEST_ENGINE = 29
 FUZZTIME ?= 10s
 
 GOTEST = "$(CURDIR)/scripts/test.sh" $@
@@ -55,7 +56,7 @@ check: ## formatting, linters, go mod tidy, generated docs
 ci: export SKEP_TEST_STRICT = 1
 ci: setup-tests setup-clients ## all that must pass before a change lands; needs root, Debian and a full clone
 	$(MAKE) test ENGINE=$(OLDEST_ENGINE)
-	$(MAKE) ENGINE=newest --keep-going check check-release test-race test-simulation test-integration
+	$(MAKE) ENGINE=newest --keep-going check check-release test-race test-simulation test-latest test-integration
 	$(MAKE) ENGINE=newest --keep-going --jobs=2 --output-sync test-clients test-oldest test-tools
 	$(MAKE) ENGINE=newest test-chaos durations
 
@@ -114,6 +115,11 @@ test-integration: setup-tests build ## the suites of test/ on real engines, with
 test-oldest: setup-tests build ## tasks, images and skep takeover on the oldest supported engine
 	@DOCKERD= ENGINE=$(OLDEST_ENGINE) $(GOTEST) -count=1 -short -p 1 -parallel 2 -timeout 30m \
 	  ./test/executor ./test/images ./test/takeover
+
+# The engine is built first, which takes minutes once. Only its own command line uses the newest API.
+test-latest: setup-tests build ## containers, images, networks, services and a Compose file on Docker Engine 29
+	@dockerd=$$(scripts/engine.sh $(LATEST_ENGINE)) && DOCKERD=$$dockerd PATH="$${dockerd%/*}:$$PATH" \
+	  $(GOTEST) -count=1 -p 3 -parallel 2 -timeout 20m -run '^$(JOURNEY)' ./test/deploy ./test/swarm ./test/virtualengine
 
 # Compose is built first, which takes minutes once.
 SHORT ?= -short

@@ -96,6 +96,10 @@ if [ "$version" = 29 ]; then
 		go get -tool "$moby/cmd/dockerd@$moby_tag" "$moby/cmd/docker-proxy@$moby_tag"
 		go build -o ../programs -ldflags "-X $moby/dockerversion.Version=$moby_version" "$moby/cmd/dockerd" "$moby/cmd/docker-proxy"
 	) >&2
+	if command -v micromamba >/dev/null; then
+		micromamba create --yes --quiet --prefix "$new/conda" --override-channels --channel conda-forge docker-cli=29 >&2
+		cp "$new/conda/bin/docker" "$new/programs/"
+	fi
 fi
 
 got=$("$new/programs/dockerd" --version | sed -n 's/^Docker version \([0-9.]*\).*/\1/p')
