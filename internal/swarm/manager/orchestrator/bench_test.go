@@ -73,12 +73,11 @@ func BenchmarkReconcile_overManyTasks(b *testing.B) {
 	if got := s.View().Tasks.Len(); got != n {
 		b.Fatalf("%d tasks", got)
 	}
-	var planner servicePlanner
-	planner.planNow(o, a, "web", time.Now())
+	planNow(o, a, "web", time.Now())
 	began := processorTime(b)
 	b.ResetTimer()
 	for range b.N {
-		if p := planner.planNow(o, a, "web", time.Now()); len(p.Changes) > 0 {
+		if p := planNow(o, a, "web", time.Now()); len(p.Changes) > 0 {
 			b.Fatal("got a plan with steps, want none")
 		}
 	}

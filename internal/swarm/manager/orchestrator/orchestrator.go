@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -18,10 +17,9 @@ import (
 
 // Orchestrator reconciles all services.
 type Orchestrator struct {
-	store    *store.Store
-	others   Others
-	log      *slog.Logger
-	planners sync.Pool // of *servicePlanner; a pool, so that an idle leader releases their memory
+	store  *store.Store
+	others Others
+	log    *slog.Logger
 }
 
 // Others reports the resources that containers outside the swarm use, by node ID.
@@ -39,7 +37,6 @@ type Config struct {
 // New returns an Orchestrator. It does nothing until Run is called.
 func New(cfg Config) *Orchestrator {
 	o := &Orchestrator{store: cfg.Store, others: cfg.Others, log: cfg.Logger}
-	o.planners.New = func() any { return &servicePlanner{} }
 	o.log = cmp.Or(o.log, slog.New(slog.DiscardHandler))
 	return o
 }
@@ -105,8 +102,6 @@ const maxActions = 20_000
 func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, services []string) error {
 	view := o.store.View()
 	in := o.commonInput(view, q)
-	planner := o.planners.Get().(*servicePlanner)
-	defer o.planners.Put(planner)
 	var actions []action
 	for i, id := range services {
 		if len(actions) >= maxActions {
@@ -115,7 +110,7 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 		}
 		in.Now, in.Service = time.Now(), view.Services.Get(id)
 		in.HeldBack = startorder.HoldsBack(view, in.Service, in.Now)
-		plan := planner.plan(view, q, id, in)
+		plan := q.plan(view, id, in)
 		if status := plan.Service.GetUpdateStatus(); status != nil {
 			o.log.Info("service update status changed", "service", id, "state", status.GetMessage())
 		}

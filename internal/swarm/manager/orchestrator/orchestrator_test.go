@@ -219,7 +219,7 @@ func TestApply_discardsATaskThatWasAssignedAfterThePlan(t *testing.T) {
 		t.Fatal(err)
 	}
 	updateSpec(t, s, "web", scale(0))
-	plan := new(servicePlanner).planNow(o, q, "web", time.Now())
+	plan := planNow(o, q, "web", time.Now())
 	assigned := wantedTasks(s.View(), "web")[0].GetId()
 	reportState(t, s, assigned, "a", stateAssigned)
 	if _, err := o.apply(t.Context(), actionsOf("web", s.View().Services.Get("web"), plan)); err != nil {

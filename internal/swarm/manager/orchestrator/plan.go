@@ -9,17 +9,10 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// servicePlanner reuses its memory from plan to plan.
-type servicePlanner struct {
-	reconciler reconciler.Reconciler
-	tasks      []*swarmv1.Task // the input of the last plan
-}
-
 // plan returns the plan of a service, and records in q whether it is being updated.
-func (p *servicePlanner) plan(view *store.View, q *workqueue, id string, in reconciler.Input) reconciler.Plan {
-	p.tasks = slices.AppendSeq(p.tasks[:0], view.Tasks.ByService(id))
-	in.Tasks = p.tasks
-	plan := p.reconciler.Reconcile(in)
+func (q *workqueue) plan(view *store.View, id string, in reconciler.Input) reconciler.Plan {
+	in.Tasks = slices.Collect(view.Tasks.ByService(id))
+	plan := reconciler.Reconcile(in)
 	if plan.Updating {
 		q.updating[id] = true
 	} else {

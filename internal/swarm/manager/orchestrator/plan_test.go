@@ -9,11 +9,11 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 )
 
-func (p *servicePlanner) planNow(o *Orchestrator, q *workqueue, id string, now time.Time) reconciler.Plan {
+func planNow(o *Orchestrator, q *workqueue, id string, now time.Time) reconciler.Plan {
 	view := o.store.View()
 	in := o.commonInput(view, q)
 	in.Now, in.Service = now, view.Services.Get(id)
-	return p.plan(view, q, id, in)
+	return q.plan(view, id, in)
 }
 
 func TestStartNeedsPlan_duringUpdatesAndBesideOtherTasksOfTheSlot(t *testing.T) {

@@ -61,7 +61,7 @@ func (p *planner) previousPlanner() *planner {
 	in.Service = swarmv1.Shallow(s)
 	in.Service.Spec, in.Service.SpecVersion = s.GetPreviousSpec(), s.GetPreviousSpecVersion()
 	in.Service.Endpoint = nil // it is that of the new version
-	previous := newPlanner(in, paused, p.buffers, p.plan)
+	previous := newPlanner(in, paused, p.plan)
 	previous.stopping, previous.discardedAt = p.stopping, p.discardedAt
 	return previous
 }

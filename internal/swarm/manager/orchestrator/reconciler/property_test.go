@@ -104,10 +104,10 @@ func (o *randomSwarm) applyFully() {
 	o.rt.Fatalf("plans do not converge:\n%s", o)
 }
 
-// checkPure checks that a reconciler with unused buffers makes the same plan, and does not modify its input.
+// checkPure checks that a second call makes the same plan, and does not modify its input.
 func (o *randomSwarm) checkPure(want Plan) {
 	before := slices.Clone(o.tasks)
-	got := new(Reconciler).Reconcile(o.input())
+	got := Reconcile(o.input())
 	if !slices.Equal(before, o.tasks) {
 		o.rt.Fatal("Reconcile has reordered its input")
 	}

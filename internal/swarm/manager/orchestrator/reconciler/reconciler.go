@@ -111,17 +111,10 @@ type Stop struct {
 	Notes extension.TaskNotes
 }
 
-// Reconciler computes plans. It keeps no state between them, only memory for reuse. The zero value is
-// ready for use by one goroutine.
-type Reconciler struct {
-	buffers buffers
-}
-
 // planner is the state of one call of Reconcile.
 type planner struct {
 	Input
-	plan    *Plan
-	buffers *buffers
+	plan *Plan
 
 	job, global bool
 	constraints constraint.Set
@@ -145,8 +138,8 @@ type planner struct {
 	matchesSpec map[specKey]bool // caches isCurrent
 }
 
-func newPlanner(in Input, stage stage, b *buffers, plan *Plan) *planner {
-	p := &planner{Input: in, buffers: b, plan: plan}
+func newPlanner(in Input, stage stage, plan *Plan) *planner {
+	p := &planner{Input: in, plan: plan}
 	p.job, p.global = tasks.IsJob(in.Service), tasks.IsGlobal(in.Service)
 	// Invalid constraints match no node, and the scheduler reports them.
 	p.constraints, _ = constraint.OfTask(in.Service.GetSpec().GetTask())
@@ -155,8 +148,8 @@ func newPlanner(in Input, stage stage, b *buffers, plan *Plan) *planner {
 }
 
 // Reconcile returns the changes that move a service toward its spec.
-func (r *Reconciler) Reconcile(in Input) Plan {
-	p := newPlanner(in, stageOf(in.Service), &r.buffers, &Plan{})
+func Reconcile(in Input) Plan {
+	p := newPlanner(in, stageOf(in.Service), &Plan{})
 	if in.Service == nil {
 		p.discardAll()
 		return *p.plan

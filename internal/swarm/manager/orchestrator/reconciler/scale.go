@@ -31,7 +31,7 @@ func (p *planner) slotKeyOf(t *swarmv1.Task) slotKey {
 // groupBySlot returns the slots that the service should have, each with its phase. It stops the tasks
 // that belong to none of them.
 func (p *planner) groupBySlot() []taskSlot {
-	kept := reuse(&p.buffers.kept, len(p.Tasks))
+	kept := make([]*swarmv1.Task, 0, len(p.Tasks))
 	for _, t := range p.Tasks {
 		switch {
 		case isDiscarded(t):
@@ -71,8 +71,14 @@ func (p *planner) numberedSlots(kept []*swarmv1.Task) []taskSlot {
 		// Clients expect the slots of jobs to start at 0.
 		first, want = 0, p.Service.GetSpec().GetReplicatedJob().GetTotalCompletions()
 	}
-	slots := reuse(&p.buffers.slots, int(min(want, uint64(len(kept))+maxNewSlots)))
-	for rest := p.buffers.sortBySlot(kept); len(rest) > 0; {
+	slots := make([]taskSlot, 0, min(want, uint64(len(kept))+maxNewSlots))
+	slices.SortFunc(kept, func(a, b *swarmv1.Task) int {
+		if a.GetSlot() != b.GetSlot() {
+			return cmp.Compare(a.GetSlot(), b.GetSlot())
+		}
+		return byAge(a, b)
+	})
+	for rest := kept; len(rest) > 0; {
 		n := 1
 		for n < len(rest) && rest[n].GetSlot() == rest[0].GetSlot() {
 			n++

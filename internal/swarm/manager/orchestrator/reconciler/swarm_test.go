@@ -58,8 +58,7 @@ type swarm struct {
 	// heldBack is whether the start order keeps the new version from starting.
 	heldBack bool
 	// obstacle is why the service cannot have its previous spec.
-	obstacle   string
-	reconciler Reconciler
+	obstacle string
 }
 
 func newSwarm(t testing.TB, spec *swarmv1.ServiceSpec, nodes ...string) *swarm {
@@ -130,7 +129,7 @@ func (w *swarm) input() Input {
 }
 
 // reconcile returns the plan without applying it.
-func (w *swarm) reconcile() Plan { return w.reconciler.Reconcile(w.input()) }
+func (w *swarm) reconcile() Plan { return Reconcile(w.input()) }
 
 // plan computes a plan, applies it and returns it.
 func (w *swarm) plan() Plan {

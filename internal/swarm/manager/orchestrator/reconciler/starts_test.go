@@ -26,7 +26,7 @@ func (o *randomSwarm) checkStartsNeedNoPlan(last Plan) {
 		in.Tasks = slices.Clone(in.Tasks)
 		in.Tasks[i] = store.Copy(t)
 		in.Tasks[i].Status = &swarmv1.TaskStatus{State: stateRunning, Message: extension.Ready.Message()}
-		if p := o.reconciler.Reconcile(in); p.Service != nil || len(p.Changes) > 0 {
+		if p := Reconcile(in); p.Service != nil || len(p.Changes) > 0 {
 			o.rt.Fatalf("the start of %s needs the changes %q:\n%s", t.GetId(), describe(p.Changes), o)
 		}
 	}
