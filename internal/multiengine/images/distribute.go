@@ -20,6 +20,7 @@ import (
 // or to all nodes that lack it if none are given. No registry is contacted. In a swarm, this
 // accepts an image that only workers have.
 func (im *Images) CopyImage(ctx context.Context, name string, nodes []string, emit Emit) error {
+	im.reread(ctx, im.cluster.Answering()) // a worker may just have built the image
 	m := im.Meaning(name)
 	found, _, err := im.meantHolders(name)
 	if err := cmp.Or(err, m.doubt); err != nil {
@@ -59,7 +60,22 @@ func (im *Images) CopyImage(ctx context.Context, name string, nodes []string, em
 		}
 		return im.distributeImage(ctx, source{found[i].Engine, acceptedImage{ID: found[i].image.ID}}, tag, to, emit)
 	}
+	if err := im.announceReplaced(m, to, emit); err != nil {
+		return err
+	}
 	return im.distributeByPlatform(ctx, m, images, tag, to, emit)
+}
+
+// announceReplaced names the images that workers have under a name in place of the accepted one. Such an image may be a
+// newer build, which the user wanted to copy.
+func (im *Images) announceReplaced(m *Meaning, to []*engine.Engine, emit Emit) (err error) {
+	for _, h := range holdersBy(to, m.ref.byName) {
+		if err == nil && m.named && !im.cluster.Trusted(h.Engine) {
+			err = emitStatus(emit, fmt.Sprintf("WARNING: %s means %.19s, which replaces the image of worker %s; "+
+				"to use that one instead, run docker tag %.19s %[1]s", m.ref.given, m.images[0].ID, h.Name(), h.image.ID))
+		}
+	}
+	return err
 }
 
 // copyTargets returns the engines of these nodes, or all that accept changes if there are none.

@@ -315,3 +315,18 @@ func TestBringImage_findsTheImageInTheOtherStore(t *testing.T) {
 		t.Errorf("n2 got %+v, %v", got, err)
 	}
 }
+
+func TestSwarm_copyNamesTheBuildOfAWorkerThatItReplaces(t *testing.T) {
+	engines := enginetest.StartMany(t, 2)
+	hold(engines[0], named(app, "app:1"), app)
+	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
+	hold(engines[1], named(forged, "app:1"), forged)
+	said := ""
+	err := c.Images.CopyImage(t.Context(), "app:1", nil, func(message []byte) error {
+		said += string(message)
+		return nil
+	})
+	if !strings.Contains(said, "docker tag "+forged.ID()[:19]+" app:1") {
+		t.Errorf("got %s, %v", said, err)
+	}
+}
