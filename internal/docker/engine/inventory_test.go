@@ -32,7 +32,7 @@ func TestInventory_inspectsABoundedNumberAtATime(t *testing.T) {
 		for i := range 40 {
 			f.put(fakeContainer{ID: fmt.Sprint("c", i)})
 		}
-	}, func(t *testing.T, f *fake, e *engine.Engine, _ *recorder) {
+	}, func(t *testing.T, _ *fake, e *engine.Engine, _ *recorder) {
 		advance(30 * time.Second)
 		if n := len(e.Containers()); n != 40 || most.Load() != 8 {
 			t.Errorf("got %d containers with up to %d concurrent inspect requests, want 40 and 8", n, most.Load())

@@ -79,7 +79,7 @@ func Relay(w http.ResponseWriter, r *http.Request, to *engine.Engine, warning st
 		if err != nil {
 			return nil, err
 		}
-		context.AfterFunc(open, func() { h.Conn.Close() })
+		context.AfterFunc(open, func() { _ = h.Conn.Close() })
 		if !h.Upgraded {
 			return nil, engine.ReadError(h.Response)
 		}

@@ -33,7 +33,7 @@ func (p *Proxy) forwardBuild(w http.ResponseWriter, r *http.Request, path string
 	defer func() {
 		cancel()
 		_, _ = io.Copy(io.Discard, resp.Body) // returns when the handler has returned
-		resp.Body.Close()
+		_ = resp.Body.Close()
 	}()
 	warning := resp.Header.Get(build.HeaderWarning)
 	if path == "/build" {
@@ -44,7 +44,7 @@ func (p *Proxy) forwardBuild(w http.ResponseWriter, r *http.Request, path string
 	}
 	record := func() { // each request about images does that first
 		if list, err := p.askAll(ctx, http.MethodGet, "/images/json"); err == nil {
-			list.Body.Close()
+			_ = list.Body.Close()
 		}
 	}
 	return p.engine.visit(ctx, func(e *engine.Engine) error { return build.Relay(w, r, e, warning, record) })
