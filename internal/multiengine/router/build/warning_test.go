@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/skep/skep/internal/multiengine/clustertest"
@@ -26,6 +26,9 @@ func TestBuild_saysThatFROMGetsAnOlderImage(t *testing.T) {
 		_ = call.SendMsg(wrapperspb.Bytes([]byte("first step"))) // the client notices a failure
 		return status.Error(codes.Aborted, "the step has failed")
 	}))
+	listener := bufconn.Listen(1 << 16)
+	go func() { _ = buildKit.Serve(listener) }()
+	defer buildKit.Stop()
 	engines[0].Handle("POST", "/grpc", func(w http.ResponseWriter, _ *http.Request) {
 		conn, _, err := http.NewResponseController(w).Hijack()
 		if err != nil {
@@ -33,7 +36,15 @@ func TestBuild_saysThatFROMGetsAnOlderImage(t *testing.T) {
 			return
 		}
 		_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n")
-		new(http2.Server).ServeConn(conn, &http2.ServeConnOpts{Handler: buildKit})
+		defer conn.Close()
+		server, err := listener.Dial()
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		defer server.Close()
+		go func() { _, _ = io.Copy(conn, server) }()
+		_, _ = io.Copy(server, conn)
 	})
 	d := open(t, engines...)
 	const warning = "FROM gets an older image for base:1"
