@@ -2,6 +2,7 @@ package serviceimage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,8 +13,8 @@ import (
 	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
-// pushTimeout bounds the question whether a build was pushed. Most were not, and need no registry.
-const pushTimeout = 5 * time.Second
+// briefTimeout bounds the questions to a registry that most requests do not depend on.
+const briefTimeout = 5 * time.Second
 
 // noticePush returns the image that a spec's name means in the swarm, after asking the registry whether it has a build
 // that may have been pushed.
@@ -31,12 +32,21 @@ func (r *Resolver) noticePush(ctx context.Context, spec *swarmv1.ServiceSpec, he
 }
 
 func (r *Resolver) registryHas(ctx context.Context, image, login string) bool {
-	// With a deadline, other lookups would skip a registry that is only slow.
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := briefly(ctx)
 	defer cancel()
-	defer time.AfterFunc(pushTimeout, cancel).Stop()
 	_, err := r.Registry.Digest(ctx, image, login)
 	return err == nil
+}
+
+// briefly returns a context that is canceled after briefTimeout. With a deadline, other lookups would skip a registry
+// that is only slow.
+func briefly(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	late := time.AfterFunc(briefTimeout, func() { cancel(errors.New("its registry is slow to answer")) })
+	return ctx, func() {
+		late.Stop()
+		cancel(nil)
+	}
 }
 
 // keepBuild protects a service's image, if no registry has it, against the next build under its name. Tasks need it

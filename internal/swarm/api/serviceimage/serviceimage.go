@@ -5,6 +5,7 @@
 package serviceimage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -61,6 +62,8 @@ type Request struct {
 	// LookedUp is set if the client has just asked the registry about the image. Clients do that when their
 	// user names an image, and not when they scale a service, which is otherwise the same request.
 	LookedUp bool
+	// MayBeNamed is set if the user may have named the image, but the client has not asked the registry.
+	MayBeNamed bool
 	// KeepsImage is set if the client asks that an unchanged name keeps its meaning; see KeepParameter.
 	KeepsImage bool
 	// WantsDigest is set for clients that leave it to the server to add the digest to the name.
@@ -154,7 +157,7 @@ func (r *Resolver) resolveAgain(ctx context.Context, req Request) []string {
 		return r.warnOfMixedBuilds(ctx, req)
 	case !replaces && !req.LookedUp:
 		store(req, old)
-		return r.warnOfNewBuild(ctx, req, old)
+		return r.warnOfNewImage(ctx, req, old)
 	}
 	found, err := r.lookUp(ctx, req)
 	if err != nil {
@@ -258,10 +261,21 @@ func (r *Resolver) lastKnown(ctx context.Context, name string) images.Resolved {
 	return r.Engines.LastKnownImage(ctx, name)
 }
 
-// warnOfNewBuild warns if a service keeps its image although a user has given the name to another one.
-func (r *Resolver) warnOfNewBuild(ctx context.Context, req Request, kept *swarmv1.ResolvedImage) []string {
+// warnOfNewImage warns if a service keeps its image although the name means another one.
+func (r *Resolver) warnOfNewImage(ctx context.Context, req Request, kept *swarmv1.ResolvedImage) []string {
 	held := r.lastKnown(ctx, kept.GetName())
-	if !held.Local || extension.SameImage(kept, &swarmv1.ResolvedImage{Ids: held.IDs}) {
+	now := kept
+	if held.Local {
+		now = &swarmv1.ResolvedImage{Ids: held.IDs}
+	} else if req.MayBeNamed {
+		ctx, cancel := briefly(ctx)
+		defer cancel()
+		var err error
+		if now, err = r.lookUpWith(ctx, req, held); err != nil {
+			return []string{keepsImage(kept.GetName(), cmp.Or(context.Cause(ctx), err))}
+		}
+	}
+	if now == kept || extension.SameImage(kept, now) {
 		return nil
 	}
 	return []string{fmt.Sprintf("the service keeps its image, but %s is another one by now; to get that, run: "+

@@ -251,3 +251,15 @@ func TestResolve_namesTheImageThatARollbackWillNotBringBack(t *testing.T) {
 	update := serviceimage.Request{Spec: spec("app", forced), Old: spec("app")}
 	wantWarning(t, world{held: built("i2"), running: []string{id}}.resolve(t, update), "--image "+id+" web")
 }
+
+func TestResolve_warnsOfAMovedTagThatTheUserMayHaveNamed(t *testing.T) {
+	old := spec("app")
+	world{digest: "d1"}.resolve(t, serviceimage.Request{Spec: old})
+	for digest, warning := range map[string]string{"d1": "", "d2": "update --force web", "": "connection refused"} {
+		next := spec("app")
+		wantWarning(t, world{digest: digest}.resolve(t, serviceimage.Request{Spec: next, Old: old, MayBeNamed: true}), warning)
+		if got := meaning(next); got != "d1" {
+			t.Errorf("the service has got the image %s", got)
+		}
+	}
+}

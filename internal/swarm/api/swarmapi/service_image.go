@@ -27,9 +27,17 @@ func (c call) resolveImage(r *http.Request, spec, old *swarmv1.ServiceSpec, serv
 	lookedUp := !strings.Contains(asked, "@") && serviceimage.SameTag(asked, spec.GetTask().GetContainer().GetImage())
 	return c.images.Resolve(r.Context(), serviceimage.Request{
 		Spec: spec, Old: old, ServiceID: serviceID, LookedUp: lookedUp, WantsDigest: wantsDigest,
+		MayBeNamed:      skipsLookup(r),
 		KeepsImage:      r.URL.Query().Get(serviceimage.KeepParameter) == "1",
 		HasRunningTasks: func() bool { return c.mayHaveRunningTasks(r, serviceID) },
 	})
+}
+
+// skipsLookup reports whether a request is from docker service update of version 29, which asks no registry for
+// --image. Unlike docker service scale, that command always says which login to use.
+func skipsLookup(r *http.Request) bool {
+	isUpdate := r.URL.Query().Has("registryAuthFrom") || r.Header.Get("X-Registry-Auth") != ""
+	return isUpdate && strings.HasPrefix(r.UserAgent(), "Docker-Client/29.")
 }
 
 // oldLeaderWarnings returns a warning if the leader does not notice that a stored update has changed the image.
