@@ -56,7 +56,7 @@ func askOrigin(ctx context.Context, ref imageRef, h imageHolder) origin {
 	ctx, cancel := context.WithTimeout(ctx, fanout.AnswerTimeout)
 	defer cancel()
 	type entry struct{ Repository string }
-	var image struct{ Identity struct{ Pull, Build []entry } }
+	var image struct{ Identity struct{ Pull []entry } }
 	// Unversioned, because the API version that skep uses by default lacks this field.
 	inspect := engine.Request{Method: http.MethodGet, Path: "/images/" + h.image.ID + "/json", Unversioned: true}
 	if h.Call(ctx, inspect, nil, &image) != nil {
@@ -67,7 +67,7 @@ func askOrigin(ctx context.Context, ref imageRef, h imageHolder) origin {
 			return fromRegistry
 		}
 	}
-	if len(image.Identity.Build) > 0 && len(image.Identity.Pull) == 0 {
+	if len(image.Identity.Pull) == 0 { // each pull and push leaves an entry
 		return fromUser
 	}
 	return unknownOrigin

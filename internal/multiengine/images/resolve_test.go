@@ -61,9 +61,9 @@ func TestResolve_knowsABuildWithoutARecordByItsIdentity(t *testing.T) {
 		identity map[string]any
 		want     bool
 	}{
-		"built":            {map[string]any{"Build": []any{struct{}{}}}, true},
-		"built and pushed": {map[string]any{"Build": []any{struct{}{}}, "Pull": pull}, false},
-		"unknown":          {nil, false},
+		"built":              {map[string]any{"Build": []any{struct{}{}}}, true},
+		"built and pushed":   {map[string]any{"Build": []any{struct{}{}}, "Pull": pull}, false},
+		"of the old builder": {nil, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e, id := enginetest.Start(t, enginetest.Config{API: "1.53"}), imageID("feed")

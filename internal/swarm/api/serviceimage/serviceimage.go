@@ -7,6 +7,7 @@ package serviceimage
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -234,7 +235,7 @@ func (r *Resolver) lookUpWith(ctx context.Context, req Request, held images.Reso
 		return nil, err
 	}
 	local.RegistryError = err.Error()
-	return local, err
+	return local, errors.Join(err, held.Doubt)
 }
 
 func (r *Resolver) prefersLocal(spec *swarmv1.ServiceSpec) bool {

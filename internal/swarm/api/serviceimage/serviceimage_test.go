@@ -129,6 +129,7 @@ func TestResolve_ofANewService(t *testing.T) {
 		{"the registry has a newer one", "app", world{digest: "d2", held: pulled("i1", "d1")}, "d2", ""},
 		{"a build comes first", "app", world{digest: "d2", held: built("i1")}, "i1", ""},
 		{"the registry is down", "app", world{held: pulled("i1", "d1")}, "d1!", "in place of the registry's"},
+		{"ambiguous too", "app", world{held: images.Resolved{IDs: []string{"i1"}, Doubt: errors.New("doubt")}}, "i1!", "doubt"},
 		{"nowhere", "app", world{}, "", "each node takes what it finds"},
 		{"an ID", id, world{digest: "d2"}, "", ""},
 		{"a digest", "app:1@d1", world{digest: "d2"}, "@d1", ""},
