@@ -213,7 +213,8 @@ func SetAddress(list json.RawMessage, key, ip string) json.RawMessage {
 			return list
 		}
 		var addr string
-		if found, err := o.Decode(key, &addr); err == nil && (found || key == "HostIp") && unspecified(addr) && ip != "" {
+		_, published := o.Get("PublicPort") // Engine 29 lists an empty address for the other ports
+		if _, err := o.Decode(key, &addr); err == nil && (published || key == "HostIp") && unspecified(addr) && ip != "" {
 			rawjson.Must(o.Set(key, ip))
 		}
 		if port := string(o.Bytes()); !seen[port] {

@@ -117,3 +117,11 @@ func TestContainer_ofANodeThatHasJoinedAgainNamesItsOldEntry(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestSetAddress_leavesPortsThatAreNotPublished(t *testing.T) {
+	const exposed = `{"IP":"","PrivatePort":80}`
+	got := state.SetAddress([]byte(`[`+exposed+`,{"IP":"0.0.0.0","PublicPort":81}]`), "IP", "10.0.0.1")
+	if string(got) != `[`+exposed+`,{"IP":"10.0.0.1","PublicPort":81}]` {
+		t.Errorf("got %s", got)
+	}
+}
