@@ -269,6 +269,7 @@ func (r *Resolver) warnOfNewImage(ctx context.Context, req Request, kept *swarmv
 	if held.Local {
 		now = &swarmv1.ResolvedImage{Ids: held.IDs}
 	} else if req.MayBeNamed {
+		held = r.inSwarm(ctx, req.Spec)
 		ctx, cancel := briefly(ctx)
 		defer cancel()
 		var err error
