@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -298,7 +299,10 @@ func (w *largestWrite) Write(p []byte) (int, error) {
 }
 
 // The manager must not buffer a long list for a client that reads it slowly.
-func TestList_isStreamed(t *testing.T) {
+func TestList_isStreamed(t *testing.T) { synctest.Test(t, checkListIsStreamed) }
+
+// checkListIsStreamed needs virtual time, because the fake engine is slow with such large entries.
+func checkListIsStreamed(t *testing.T) {
 	e := enginetest.Start(t, enginetest.Config{Name: "n1"})
 	var many []clustertest.RawContainer
 	for i := range 100 {
