@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/skep/skep/bench/access"
+	"github.com/skep/skep/bench/copies"
 	"github.com/skep/skep/bench/deploy"
 	"github.com/skep/skep/bench/images"
 	"github.com/skep/skep/bench/managers"
@@ -42,6 +43,7 @@ func commands() []command {
 		{"deploy", deploy.New, "skep deploy of an unchanged stack, beside docker stack deploy"},
 		{"images", images.New, "copying an image to other nodes without a registry"},
 		{"volumes", volumes.New, "skep volume move, beside tar"},
+		{"copies", copies.New, "the freeze of a standby beside rsync, and the downtime of a move"},
 		{"network", network.New, "paths to a container, and what networks cost a node"},
 		{"oneapi", oneapi.New, "reaching a container through a manager"},
 		{"access", access.New, "the checks of roles in docker service ls"},
@@ -69,6 +71,7 @@ func helpers() map[string]helper {
 		"network-serve":     {network.Serve, 1},
 		"relay":             {relay.Run, 2},
 		"simulated-engines": {virtualengine.Simulate, 0},
+		"copies-write":      {copies.Write, 3},
 		"volumes-fill":      {volumes.Fill, 3},
 		"volumes-receive":   {volumes.Receive, 1},
 		"volumes-send":      {volumes.Send, 3},

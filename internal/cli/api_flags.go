@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -64,8 +65,14 @@ func (f *apiFlags) extensions() (*extensionClient, error) {
 
 // send sends a request without a body, on a connection of its own.
 func (c *extensionClient) send(ctx context.Context, method, path string, query url.Values) (*http.Response, error) {
+	return c.sendBody(ctx, method, path, query, http.NoBody)
+}
+
+func (c *extensionClient) sendBody(
+	ctx context.Context, method, path string, query url.Values, body io.Reader,
+) (*http.Response, error) {
 	address := url.URL{Scheme: "http", Host: "skep", Path: path, RawQuery: query.Encode()}
-	r, err := http.NewRequestWithContext(ctx, method, address.String(), http.NoBody)
+	r, err := http.NewRequestWithContext(ctx, method, address.String(), body)
 	if err != nil {
 		return nil, err
 	}

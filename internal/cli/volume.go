@@ -16,9 +16,10 @@ import (
 )
 
 func newVolumeCommand() *cobra.Command {
-	cmd := withSubcommandsOnly(&cobra.Command{Use: "volume", Short: "Find and move the data of local volumes"},
+	cmd := withSubcommandsOnly(&cobra.Command{Use: "volume", Short: "Find, move and back up the data of local volumes"},
 		"create", "inspect", "prune", "remove", "rm")
-	cmd.AddCommand(newVolumeListCommand(), newVolumeMoveCommand(), newVolumeUseCommand(), newVolumeGiveUpCommand())
+	cmd.AddCommand(newVolumeListCommand(), newVolumeMoveCommand(), newVolumeUseCommand(), newVolumeGiveUpCommand(),
+		newVolumeExportCommand(), newVolumeImportCommand(), newVolumeFailoverCommand())
 	return cmd
 }
 
@@ -126,11 +127,18 @@ func (e *refusalError) Error() string { return e.message }
 
 // post sends a command for a volume.
 func (c volumeClient) post(ctx context.Context, name, command string, query url.Values, result any) error {
-	if name == "" || strings.Index(name, "/") > 0 {
-		return fmt.Errorf("%q is not the name of a volume: give the name without a node, or the absolute path of a "+
-			"directory, as skep volume ls shows it", name)
+	if _, err := volumeRoute(name, ""); err != nil {
+		return err
 	}
 	return c.call(ctx, http.MethodPost, "/"+name+"/"+command, query, result)
+}
+
+func volumeRoute(name, suffix string) (string, error) {
+	if name == "" || strings.Index(name, "/") > 0 {
+		return "", fmt.Errorf("%q is not the name of a volume: give the name without a node, or the absolute path of a "+
+			"directory, as skep volume ls shows it", name)
+	}
+	return volumestatus.Path + "/" + name + suffix, nil
 }
 
 // call is request for a route below those of volumes.
@@ -143,25 +151,44 @@ func (c volumeClient) call(ctx context.Context, method, path string, query url.V
 // request sends a request, and decodes the response into result unless that is nil. If the server refuses,
 // the error is a *refusalError.
 func (c *extensionClient) request(ctx context.Context, method, path string, query url.Values, result any) error {
-	resp, err := c.send(ctx, method, path, query)
+	return c.exchange(ctx, method, path, query, http.NoBody, result)
+}
+
+// exchange is like request, with a body.
+func (c *extensionClient) exchange(
+	ctx context.Context, method, path string, query url.Values, body io.Reader, result any,
+) error {
+	resp, err := c.open(ctx, method, path, query, body)
 	if err != nil {
-		return fmt.Errorf("request to the manager at %s: %w", c.endpoint, err)
+		return err
 	}
 	defer resp.Body.Close()
-	body := json.NewDecoder(io.LimitReader(resp.Body, maxVolumeResponse))
-	if resp.StatusCode >= http.StatusMultipleChoices {
-		var refusal struct{ Message string }
-		if body.Decode(&refusal) != nil || refusal.Message == "page not found" {
-			refusal.Message = fmt.Sprintf("%s is not a swarm manager, or its skep is too old for this request (%s): "+
-				"upgrade it, or set --host to another address", c.endpoint, resp.Status)
-		}
-		return &refusalError{resp.StatusCode, refusal.Message}
-	}
 	if result == nil {
 		return nil
 	}
-	if err := body.Decode(result); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxVolumeResponse)).Decode(result); err != nil {
 		return fmt.Errorf("decode the manager's response: %w", err)
 	}
 	return nil
+}
+
+// open is like exchange, but returns the successful response.
+func (c *extensionClient) open(
+	ctx context.Context, method, path string, query url.Values, body io.Reader,
+) (*http.Response, error) {
+	resp, err := c.sendBody(ctx, method, path, query, body)
+	if err != nil {
+		return nil, fmt.Errorf("request to the manager at %s: %w", c.endpoint, err)
+	}
+	if resp.StatusCode < http.StatusMultipleChoices {
+		return resp, nil
+	}
+	defer resp.Body.Close() //nolint:errcheck // it was only read
+	var refusal struct{ Message string }
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxVolumeResponse)).Decode(&refusal)
+	if err != nil || refusal.Message == "page not found" {
+		refusal.Message = fmt.Sprintf("%s is not a swarm manager, or its skep is too old for this request (%s): "+
+			"upgrade it, or set --host to another address", c.endpoint, resp.Status)
+	}
+	return nil, &refusalError{resp.StatusCode, refusal.Message}
 }

@@ -28,11 +28,11 @@ func newVolumeMoveCommand() *cobra.Command {
 		Short: "Move a volume and its service to another node",
 		Long: `Move a volume and its service to another node.
 
-The swarm stops the tasks that mount the volume, copies it to NODE (a hostname or an ID),
-verifies the copy, and starts the tasks there. Other volumes that they write to move
-along. If a step fails, the move is undone and the exit status is 1. The source stays as
-an older copy until you remove it. Directories are not moved: stop their services, copy
-them, and run skep volume use.
+The swarm copies the image and the data to NODE (a hostname or an ID) while the tasks run.
+It then stops them, copies what has changed, and starts them there. Other volumes that
+they write to move along. If a step fails, the move is undone and the exit status is 1.
+The source stays as an older copy until you remove it. Directories are not moved: stop
+their services, copy them, and run skep volume use.
 
 The managers carry the move out, so it continues if this command is interrupted. Run the
 command again to follow it.

@@ -24,6 +24,7 @@ import (
 	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/swarm/agent/engineinfo"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker"
+	"github.com/skep/skep/internal/swarm/agent/freezer"
 	"github.com/skep/skep/internal/swarm/agent/imagegc"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/api/doctor"
@@ -192,6 +193,11 @@ func assemble(
 		PreferLocal: cfg.PreferLocalImages, Bring: d.node.BringImage, Resolve: d.node.ResolveImage,
 		Login: cfg.Login, Logger: cfg.Logger,
 	}
+	containers, err := freezer.New(filepath.Join(cfg.RunDir, "frozen.json"))
+	if err != nil {
+		cfg.Logger.Error("cannot thaw the containers that were frozen for a copy; restart them", "err", err)
+	}
+	tasks.Disturbed = containers.Disturbed
 	d.images, err = openImageGC(cfg, d.node, credentials.Dial)
 	if err != nil {
 		return nil, err
@@ -214,7 +220,10 @@ func assemble(
 	provide := func(ctx context.Context, name string) (func(), error) {
 		return d.executor.Provide(ctx, name, d.node.FindNetwork)
 	}
-	d.volumes, err = volumecopy.NewServer(cfg.Engine, credentials.Dial, cfg.EngineAPI == engineproxy.Full, cfg.Logger)
+	d.volumes, err = volumecopy.NewServer(volumecopy.Config{
+		Address: cfg.Engine, Dial: credentials.Dial, Writable: cfg.EngineAPI == engineproxy.Full,
+		Freezer: containers, PullImage: d.executor.PullImage, Logger: cfg.Logger,
+	})
 	if err != nil {
 		return nil, err
 	}

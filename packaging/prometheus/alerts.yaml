@@ -54,6 +54,24 @@ groups:
             {{- end }}
             To start with an empty volume instead, run "skep volume give-up {{ $labels.volume }}".
 
+      - alert: SkepStandbyIsStale
+        expr: max by (job, volume) (swarm_volume_standby_stale) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby of volume {{ $labels.volume }} is stale or missing"
+          description: "The loss of its disk would lose more data than the label skep.standby allows."
+          runbook: '"skep volume ls" on a manager says why.'
+
+      - alert: SkepBackupIsOld
+        expr: time() - max by (job) (skep_last_backup_timestamp_seconds) > 7 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of the swarm {{ $labels.job }} is over 7 days old"
+          description: "The loss of all managers would lose the services, secrets and users that are newer."
+          runbook: 'See "journalctl -u skep-backup" on the managers, or run "skep backup" on one.'
+
       # Failures count for ten minutes. After a quarter of an hour, new ones must have followed.
       - alert: SkepTasksKeepFailing
         expr: max by (job, service, reason) (swarm_service_tasks_by_reason{state="failed"}) > 2

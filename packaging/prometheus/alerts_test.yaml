@@ -46,6 +46,31 @@ tests:
               runbook: Run "docker service ps --no-trunc web" on a manager and read the column ERROR. If no node is suitable, add nodes, or change the constraints or reservations of the service.
       - {eval_time: 12m, alertname: SkepServiceBelowDesired}
 
+  - name: a stale standby, and an old backup
+    interval: 1m
+    input_series:
+      - {series: 'swarm_volume_standby_stale{job="a", instance="m1", volume="data"}', values: "1x7"}
+      - {series: 'swarm_volume_standby_stale{job="a", instance="m1", volume="fresh"}', values: "0x7"}
+      - {series: 'skep_last_backup_timestamp_seconds{job="a", instance="m1"}', values: "-700000+0x7"}
+      - {series: 'skep_last_backup_timestamp_seconds{job="b", instance="m2"}', values: "-90000+0x7"}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: SkepStandbyIsStale
+        exp_alerts:
+          - exp_labels: {severity: warning, job: a, volume: data}
+            exp_annotations:
+              summary: The standby of volume data is stale or missing
+              description: The loss of its disk would lose more data than the label skep.standby allows.
+              runbook: '"skep volume ls" on a manager says why.'
+      - eval_time: 6m
+        alertname: SkepBackupIsOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: a}
+            exp_annotations:
+              summary: The last backup of the swarm a is over 7 days old
+              description: The loss of all managers would lose the services, secrets and users that are newer.
+              runbook: 'See "journalctl -u skep-backup" on the managers, or run "skep backup" on one.'
+
   - name: replicas that wait for a node, and for the choice of a copy
     interval: 1m
     input_series:

@@ -41,47 +41,45 @@ func PostgresDir(tb testing.TB) string {
 }
 
 // PostgresFiles returns the files of an image of the installed PostgreSQL. Its command is /start, and it keeps
-// its data in /data. It has psql in PostgresDir.
-func PostgresFiles(tb testing.TB) map[string][]byte {
+// its data in /data. It has psql in PostgresDir, and any further programs of this machine.
+func PostgresFiles(tb testing.TB, further ...string) map[string][]byte {
 	tb.Helper()
 	bin := PostgresDir(tb)
-	paths, err := postgresPaths(bin)
+	home := filepath.Dir(bin)
+	files := WithLibraries(tb, append(further, bin+"/postgres", bin+"/initdb", bin+"/psql", home+"/lib/plpgsql.so",
+		home+"/lib/dict_snowball.so", "/bin/sh", "/usr/bin/install", "/usr/sbin/chroot")...)
+	files["start"] = []byte(strings.ReplaceAll(postgresScript, "BIN", bin))
+	files["etc/passwd"] = []byte("postgres:x:70:70::/:/bin/sh\n")
+	files["usr/share/zoneinfo/.empty"] = nil // the server needs the directory, and has GMT built in
+	shared := filepath.Join("/usr/share/postgresql", filepath.Base(home))
+	err := filepath.WalkDir(shared, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			files[strings.TrimPrefix(path, "/")], err = os.ReadFile(path)
+		}
+		return err
+	})
 	if err != nil {
 		tb.Fatal(err)
-	}
-	files := map[string][]byte{
-		"start":                     []byte(strings.ReplaceAll(postgresScript, "BIN", bin)),
-		"etc/passwd":                []byte("postgres:x:70:70::/:/bin/sh\n"),
-		"usr/share/zoneinfo/.empty": nil, // the server needs the directory, and has GMT built in
-	}
-	for _, path := range paths {
-		files[strings.TrimPrefix(path, "/")], err = os.ReadFile(path)
-		if err != nil {
-			tb.Fatal(err)
-		}
 	}
 	return files
 }
 
-// postgresPaths returns the files of this machine that postgresScript and psql need.
-func postgresPaths(bin string) ([]string, error) {
-	home := filepath.Dir(bin)
-	paths := []string{bin + "/postgres", bin + "/initdb", bin + "/psql", home + "/lib/plpgsql.so",
-		home + "/lib/dict_snowball.so", "/bin/sh", "/usr/bin/install", "/usr/sbin/chroot"}
-	libraries, err := exec.Command("ldd", paths...).Output()
+// WithLibraries returns the files of an image with some programs of this machine.
+func WithLibraries(tb testing.TB, paths ...string) map[string][]byte {
+	tb.Helper()
+	libraries, err := exec.CommandContext(tb.Context(), "ldd", paths...).Output()
 	if err != nil {
-		return nil, err
+		tb.Fatal(err)
 	}
 	for _, match := range regexp.MustCompile(`\s(/\S+) \(0x`).FindAllSubmatch(libraries, -1) {
 		paths = append(paths, string(match[1]))
 	}
-	shared := filepath.Join("/usr/share/postgresql", filepath.Base(home))
-	err = filepath.WalkDir(shared, func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.Type().IsRegular() {
-			paths = append(paths, path)
-		}
-		return err
-	})
 	slices.Sort(paths)
-	return slices.Compact(paths), err
+	files := map[string][]byte{}
+	for _, path := range slices.Compact(paths) {
+		if files[strings.TrimPrefix(path, "/")], err = os.ReadFile(path); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	return files
 }

@@ -735,6 +735,95 @@ func (*NodeVolumeRemovedResponse) Descriptor() ([]byte, []int) {
 	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{14}
 }
 
+type FailOverRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailOverRequest) Reset() {
+	*x = FailOverRequest{}
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailOverRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailOverRequest) ProtoMessage() {}
+
+func (x *FailOverRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailOverRequest.ProtoReflect.Descriptor instead.
+func (*FailOverRequest) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *FailOverRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+type FailOverResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The standby that was used, as GET /skep/volumes/NAME shows it, in JSON.
+	Standby       []byte `protobuf:"bytes,1,opt,name=standby,proto3" json:"standby,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailOverResponse) Reset() {
+	*x = FailOverResponse{}
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailOverResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailOverResponse) ProtoMessage() {}
+
+func (x *FailOverResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailOverResponse.ProtoReflect.Descriptor instead.
+func (*FailOverResponse) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *FailOverResponse) GetStandby() []byte {
+	if x != nil {
+		return x.Standby
+	}
+	return nil
+}
+
 var File_api_skep_v1_volumes_proto protoreflect.FileDescriptor
 
 const file_api_skep_v1_volumes_proto_rawDesc = "" +
@@ -776,14 +865,19 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"\x13CheckVolumeResponse\x12\x16\n" +
 	"\x06needed\x18\x01 \x01(\bR\x06needed\x12\x1c\n" +
 	"\telsewhere\x18\x02 \x01(\bR\telsewhere\"\x1b\n" +
-	"\x19NodeVolumeRemovedResponse2\xa3\x03\n" +
+	"\x19NodeVolumeRemovedResponse\")\n" +
+	"\x0fFailOverRequest\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\tR\x06volume\",\n" +
+	"\x10FailOverResponse\x12\x18\n" +
+	"\astandby\x18\x01 \x01(\fR\astandby2\xe4\x03\n" +
 	"\aVolumes\x12A\n" +
 	"\x04List\x12\x1b.skep.v1.ListVolumesRequest\x1a\x1c.skep.v1.ListVolumesResponse\x12?\n" +
 	"\x04Move\x12\x1a.skep.v1.MoveVolumeRequest\x1a\x1b.skep.v1.MoveVolumeResponse\x12E\n" +
 	"\n" +
 	"CancelMove\x12\x1a.skep.v1.CancelMoveRequest\x1a\x1b.skep.v1.CancelMoveResponse\x12<\n" +
 	"\x03Use\x12\x19.skep.v1.UseVolumeRequest\x1a\x1a.skep.v1.UseVolumeResponse\x12E\n" +
-	"\x06GiveUp\x12\x1c.skep.v1.GiveUpVolumeRequest\x1a\x1d.skep.v1.GiveUpVolumeResponse\x12H\n" +
+	"\x06GiveUp\x12\x1c.skep.v1.GiveUpVolumeRequest\x1a\x1d.skep.v1.GiveUpVolumeResponse\x12?\n" +
+	"\bFailOver\x12\x18.skep.v1.FailOverRequest\x1a\x19.skep.v1.FailOverResponse\x12H\n" +
 	"\aRemoved\x12\x1d.skep.v1.VolumeRemovedRequest\x1a\x1e.skep.v1.VolumeRemovedResponse2\x9b\x01\n" +
 	"\vNodeVolumes\x12A\n" +
 	"\x05Check\x12\x1a.skep.v1.NodeVolumeRequest\x1a\x1c.skep.v1.CheckVolumeResponse\x12I\n" +
@@ -801,7 +895,7 @@ func file_api_skep_v1_volumes_proto_rawDescGZIP() []byte {
 	return file_api_skep_v1_volumes_proto_rawDescData
 }
 
-var file_api_skep_v1_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_api_skep_v1_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_api_skep_v1_volumes_proto_goTypes = []any{
 	(*ListVolumesRequest)(nil),        // 0: skep.v1.ListVolumesRequest
 	(*ListVolumesResponse)(nil),       // 1: skep.v1.ListVolumesResponse
@@ -818,6 +912,8 @@ var file_api_skep_v1_volumes_proto_goTypes = []any{
 	(*NodeVolumeRequest)(nil),         // 12: skep.v1.NodeVolumeRequest
 	(*CheckVolumeResponse)(nil),       // 13: skep.v1.CheckVolumeResponse
 	(*NodeVolumeRemovedResponse)(nil), // 14: skep.v1.NodeVolumeRemovedResponse
+	(*FailOverRequest)(nil),           // 15: skep.v1.FailOverRequest
+	(*FailOverResponse)(nil),          // 16: skep.v1.FailOverResponse
 }
 var file_api_skep_v1_volumes_proto_depIdxs = []int32{
 	0,  // 0: skep.v1.Volumes.List:input_type -> skep.v1.ListVolumesRequest
@@ -825,19 +921,21 @@ var file_api_skep_v1_volumes_proto_depIdxs = []int32{
 	4,  // 2: skep.v1.Volumes.CancelMove:input_type -> skep.v1.CancelMoveRequest
 	6,  // 3: skep.v1.Volumes.Use:input_type -> skep.v1.UseVolumeRequest
 	8,  // 4: skep.v1.Volumes.GiveUp:input_type -> skep.v1.GiveUpVolumeRequest
-	10, // 5: skep.v1.Volumes.Removed:input_type -> skep.v1.VolumeRemovedRequest
-	12, // 6: skep.v1.NodeVolumes.Check:input_type -> skep.v1.NodeVolumeRequest
-	12, // 7: skep.v1.NodeVolumes.Removed:input_type -> skep.v1.NodeVolumeRequest
-	1,  // 8: skep.v1.Volumes.List:output_type -> skep.v1.ListVolumesResponse
-	3,  // 9: skep.v1.Volumes.Move:output_type -> skep.v1.MoveVolumeResponse
-	5,  // 10: skep.v1.Volumes.CancelMove:output_type -> skep.v1.CancelMoveResponse
-	7,  // 11: skep.v1.Volumes.Use:output_type -> skep.v1.UseVolumeResponse
-	9,  // 12: skep.v1.Volumes.GiveUp:output_type -> skep.v1.GiveUpVolumeResponse
-	11, // 13: skep.v1.Volumes.Removed:output_type -> skep.v1.VolumeRemovedResponse
-	13, // 14: skep.v1.NodeVolumes.Check:output_type -> skep.v1.CheckVolumeResponse
-	14, // 15: skep.v1.NodeVolumes.Removed:output_type -> skep.v1.NodeVolumeRemovedResponse
-	8,  // [8:16] is the sub-list for method output_type
-	0,  // [0:8] is the sub-list for method input_type
+	15, // 5: skep.v1.Volumes.FailOver:input_type -> skep.v1.FailOverRequest
+	10, // 6: skep.v1.Volumes.Removed:input_type -> skep.v1.VolumeRemovedRequest
+	12, // 7: skep.v1.NodeVolumes.Check:input_type -> skep.v1.NodeVolumeRequest
+	12, // 8: skep.v1.NodeVolumes.Removed:input_type -> skep.v1.NodeVolumeRequest
+	1,  // 9: skep.v1.Volumes.List:output_type -> skep.v1.ListVolumesResponse
+	3,  // 10: skep.v1.Volumes.Move:output_type -> skep.v1.MoveVolumeResponse
+	5,  // 11: skep.v1.Volumes.CancelMove:output_type -> skep.v1.CancelMoveResponse
+	7,  // 12: skep.v1.Volumes.Use:output_type -> skep.v1.UseVolumeResponse
+	9,  // 13: skep.v1.Volumes.GiveUp:output_type -> skep.v1.GiveUpVolumeResponse
+	16, // 14: skep.v1.Volumes.FailOver:output_type -> skep.v1.FailOverResponse
+	11, // 15: skep.v1.Volumes.Removed:output_type -> skep.v1.VolumeRemovedResponse
+	13, // 16: skep.v1.NodeVolumes.Check:output_type -> skep.v1.CheckVolumeResponse
+	14, // 17: skep.v1.NodeVolumes.Removed:output_type -> skep.v1.NodeVolumeRemovedResponse
+	9,  // [9:18] is the sub-list for method output_type
+	0,  // [0:9] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -854,7 +952,7 @@ func file_api_skep_v1_volumes_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_skep_v1_volumes_proto_rawDesc), len(file_api_skep_v1_volumes_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

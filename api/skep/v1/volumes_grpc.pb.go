@@ -27,6 +27,7 @@ const (
 	Volumes_CancelMove_FullMethodName = "/skep.v1.Volumes/CancelMove"
 	Volumes_Use_FullMethodName        = "/skep.v1.Volumes/Use"
 	Volumes_GiveUp_FullMethodName     = "/skep.v1.Volumes/GiveUp"
+	Volumes_FailOver_FullMethodName   = "/skep.v1.Volumes/FailOver"
 	Volumes_Removed_FullMethodName    = "/skep.v1.Volumes/Removed"
 )
 
@@ -47,6 +48,8 @@ type VolumesClient interface {
 	Use(ctx context.Context, in *UseVolumeRequest, opts ...grpc.CallOption) (*UseVolumeResponse, error)
 	// GiveUp lets the next writer of a volume start with an empty one.
 	GiveUp(ctx context.Context, in *GiveUpVolumeRequest, opts ...grpc.CallOption) (*GiveUpVolumeResponse, error)
+	// FailOver makes the standby of a volume its current data, and returns when that is done.
+	FailOver(ctx context.Context, in *FailOverRequest, opts ...grpc.CallOption) (*FailOverResponse, error)
 	// Removed records that a user has removed a volume from some nodes.
 	Removed(ctx context.Context, in *VolumeRemovedRequest, opts ...grpc.CallOption) (*VolumeRemovedResponse, error)
 }
@@ -109,6 +112,16 @@ func (c *volumesClient) GiveUp(ctx context.Context, in *GiveUpVolumeRequest, opt
 	return out, nil
 }
 
+func (c *volumesClient) FailOver(ctx context.Context, in *FailOverRequest, opts ...grpc.CallOption) (*FailOverResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FailOverResponse)
+	err := c.cc.Invoke(ctx, Volumes_FailOver_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *volumesClient) Removed(ctx context.Context, in *VolumeRemovedRequest, opts ...grpc.CallOption) (*VolumeRemovedResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(VolumeRemovedResponse)
@@ -136,6 +149,8 @@ type VolumesServer interface {
 	Use(context.Context, *UseVolumeRequest) (*UseVolumeResponse, error)
 	// GiveUp lets the next writer of a volume start with an empty one.
 	GiveUp(context.Context, *GiveUpVolumeRequest) (*GiveUpVolumeResponse, error)
+	// FailOver makes the standby of a volume its current data, and returns when that is done.
+	FailOver(context.Context, *FailOverRequest) (*FailOverResponse, error)
 	// Removed records that a user has removed a volume from some nodes.
 	Removed(context.Context, *VolumeRemovedRequest) (*VolumeRemovedResponse, error)
 	mustEmbedUnimplementedVolumesServer()
@@ -162,6 +177,9 @@ func (UnimplementedVolumesServer) Use(context.Context, *UseVolumeRequest) (*UseV
 }
 func (UnimplementedVolumesServer) GiveUp(context.Context, *GiveUpVolumeRequest) (*GiveUpVolumeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GiveUp not implemented")
+}
+func (UnimplementedVolumesServer) FailOver(context.Context, *FailOverRequest) (*FailOverResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FailOver not implemented")
 }
 func (UnimplementedVolumesServer) Removed(context.Context, *VolumeRemovedRequest) (*VolumeRemovedResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Removed not implemented")
@@ -277,6 +295,24 @@ func _Volumes_GiveUp_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Volumes_FailOver_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FailOverRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumesServer).FailOver(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Volumes_FailOver_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumesServer).FailOver(ctx, req.(*FailOverRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Volumes_Removed_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(VolumeRemovedRequest)
 	if err := dec(in); err != nil {
@@ -321,6 +357,10 @@ var Volumes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GiveUp",
 			Handler:    _Volumes_GiveUp_Handler,
+		},
+		{
+			MethodName: "FailOver",
+			Handler:    _Volumes_FailOver_Handler,
 		},
 		{
 			MethodName: "Removed",

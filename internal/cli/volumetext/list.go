@@ -39,11 +39,18 @@ func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
 			}
 			row(v.Current, volumeState(v), users)
 		}
+		if s := v.Standby; s != nil && s.Node != nil {
+			fmt.Fprintf(table, "%s\t%s\t%s\t-\t-\n", Printable(v.Name), Printable(nodeLabel(*s.Node)), standbyState(s, now))
+		}
 		for _, c := range v.Copies {
 			row(c, copyState(v, c, now), c.Services)
 		}
 		for _, c := range v.Unrecorded {
-			row(c, string(volumestatus.Untracked), c.Services)
+			state := string(volumestatus.Untracked)
+			if since := localvolume.OlderSince(v.Name); !since.IsZero() {
+				state = "older (data of " + timeAgo(since, now) + ")"
+			}
+			row(c, state, c.Services)
 		}
 		notes = append(notes, volumeNotes(v, now)...)
 	}
@@ -61,7 +68,7 @@ func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
 
 func volumeState(v volumestatus.Volume) string {
 	switch {
-	case v.Move != nil && v.Move.Phase == localvolume.Copying:
+	case v.Move != nil && v.Move.IsCopying():
 		return fmt.Sprintf("moving to %s (%d%%)", v.Move.To, percentCopied(v.Move))
 	case v.Move != nil:
 		return fmt.Sprintf("moving to %s (%s)", v.Move.To, v.Move.Phase)
@@ -71,6 +78,17 @@ func volumeState(v volumestatus.Volume) string {
 		return "current"
 	}
 	return string(v.State)
+}
+
+func standbyState(s *volumestatus.Standby, now time.Time) string {
+	age := max(now.Sub(s.Time), 0).Round(time.Second)
+	switch {
+	case s.Time.IsZero():
+		return "standby (no copy yet)"
+	case s.Stale:
+		return fmt.Sprintf("standby (stale: %s old)", age)
+	}
+	return fmt.Sprintf("standby (%s old, freeze %s)", age, s.Frozen.Round(time.Millisecond))
 }
 
 func copyState(v volumestatus.Volume, c *volumestatus.Copy, now time.Time) string {
@@ -92,6 +110,9 @@ func volumeNotes(v volumestatus.Volume, now time.Time) []string {
 	case v.State == localvolume.Ambiguous:
 		notes = append(notes, fmt.Sprintf("%s: several nodes have data. Choose one: skep volume use %[1]s NODE", v.Name))
 	case v.Current == nil:
+	case v.IsLost() && v.Standby.Offer(v.Name) != "":
+		return []string{fmt.Sprintf("%s: the data on %s is not available. Bring it back, or %s",
+			v.Name, v.Current.Node, v.Standby.Offer(v.Name))}
 	case v.State == localvolume.Missing:
 		notes = append(notes, fmt.Sprintf("%s: the volume has vanished from %s. Mount its disk, choose a copy with "+
 			"skep volume use %[1]s NODE, or start empty: skep volume give-up %[1]s", v.Name, v.Current.Node))
@@ -107,6 +128,9 @@ func volumeNotes(v volumestatus.Volume, now time.Time) []string {
 	case v.Writer != "" && len(v.Services) > 0:
 		notes = append(notes, fmt.Sprintf("%s: the container %s writes to it, so tasks that write wait. Stop it, or let "+
 			"both write: skep volume use %[1]s %[3]s", v.Name, v.Writer, v.Current.Node))
+	}
+	if warning := v.Standby.Warning(); warning != "" {
+		notes = append(notes, v.Name+": "+warning)
 	}
 	if last := v.LastMove; last != nil && last.Error != "" {
 		notes = append(notes, fmt.Sprintf("%s: the move to %s was undone %s: %s",
@@ -147,8 +171,11 @@ func sizeLabel(bytes *int64) string {
 	if bytes == nil {
 		return "?"
 	}
-	return units.BytesSize(float64(*bytes))
+	return Size(*bytes)
 }
+
+// Size returns a number of bytes for people.
+func Size(bytes int64) string { return units.BytesSize(float64(bytes)) }
 
 func timeAgo(then, now time.Time) string {
 	if then.IsZero() {

@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync"
+	"time"
 
 	"golang.org/x/term"
 
@@ -20,31 +22,78 @@ const progressBarWidth = 30
 type Progress struct {
 	out      io.Writer
 	terminal bool
-	step     string // identifies the last line
-	barShown bool   // the cursor is at the end of a bar
+
+	mu       sync.Mutex // guards the rest; an upload may still be read when its response arrives
+	step     string     // identifies the last line
+	barShown bool       // the cursor is at the end of a bar
 }
 
 // NewProgress returns a Progress that prints to out.
 func NewProgress(out io.Writer) *Progress {
-	file, isFile := out.(*os.File)
-	return &Progress{out: out, terminal: isFile && term.IsTerminal(int(file.Fd()))}
+	return &Progress{out: out, terminal: IsTerminal(out)}
+}
+
+// IsTerminal reports whether a reader or writer is a terminal.
+func IsTerminal(stream any) bool {
+	file, isFile := stream.(*os.File)
+	return isFile && term.IsTerminal(int(file.Fd()))
 }
 
 // Show prints the state of a move, if it has changed enough.
 func (p *Progress) Show(m *volumestatus.Move) {
-	if m.Phase != localvolume.Copying {
+	if m.IsCopying() {
+		p.showCopy(m.Copied, max(m.Size, m.Copied))
+	} else {
 		p.printOnce(string(m.Phase), phaseLabel(m.Phase))
-		return
 	}
-	percent := percentCopied(m)
-	amount := fmt.Sprintf("%3d%%  %s of %s", percent, sizeLabel(&m.Copied), sizeLabel(new(max(m.Size, m.Copied))))
+}
+
+func (p *Progress) showCopy(copied, size int64) {
+	percent := percentCopied(&volumestatus.Move{Copied: copied, Size: size})
+	amount := fmt.Sprintf("%3d%%  %s of %s", percent, Size(copied), Size(size))
 	if !p.terminal {
-		p.printOnce(fmt.Sprint(m.Phase, percent/10), "Copying "+amount)
-		return
+		p.printOnce(fmt.Sprint(percent/10), "Copying "+amount)
 	}
-	bar := strings.Repeat("=", percent*progressBarWidth/100)
-	fmt.Fprintf(p.out, "\rCopying [%-*s] %s\x1b[K", progressBarWidth, bar, amount)
-	p.step, p.barShown = string(m.Phase), true
+	p.ShowWait(fmt.Sprintf("Copying [%-*s] %s", progressBarWidth, strings.Repeat("=", percent*progressBarWidth/100), amount))
+}
+
+// ShowWait shows a line until the next one replaces it, only on a terminal.
+func (p *Progress) ShowWait(line string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.terminal {
+		fmt.Fprintf(p.out, "\r%s\x1b[K", line)
+		p.step, p.barShown = "", true
+	}
+}
+
+// Reader returns a reader that shows how much of r was read. size is an estimate, or zero.
+func (p *Progress) Reader(r io.Reader, size int64) io.Reader {
+	return io.TeeReader(r, &meter{Progress: p, size: size, shown: time.Now()})
+}
+
+type meter struct {
+	*Progress
+	copied, size int64
+	shown        time.Time
+}
+
+func (m *meter) Write(data []byte) (int, error) {
+	const interval = 500 * time.Millisecond
+	if m.copied += int64(len(data)); time.Since(m.shown) < interval {
+		return len(data), nil
+	}
+	if m.shown = time.Now(); m.copied <= m.size {
+		m.showCopy(m.copied, m.size)
+	} else {
+		m.ShowWait("Copying " + Size(m.copied))
+	}
+	return len(data), nil
+}
+
+// Printf prints a line in place of the bar.
+func (p *Progress) Printf(format string, args ...any) {
+	p.printOnce(format, Printable(fmt.Sprintf(format, args...)))
 }
 
 // ShowOutage prints the first of consecutive errors.
@@ -53,8 +102,10 @@ func (p *Progress) ShowOutage(err error) {
 }
 
 func (p *Progress) printOnce(step, line string) {
+	p.ClearBar()
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if step != p.step {
-		p.ClearBar()
 		fmt.Fprintln(p.out, line)
 		p.step = step
 	}
@@ -62,6 +113,8 @@ func (p *Progress) printOnce(step, line string) {
 
 // ClearBar removes the bar, if one is shown.
 func (p *Progress) ClearBar() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if p.barShown {
 		fmt.Fprint(p.out, "\r\x1b[K")
 		p.barShown = false

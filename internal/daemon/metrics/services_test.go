@@ -30,6 +30,8 @@ func TestWatch_exposesEachServiceAndNode(t *testing.T) {
 		{"swarm_service_update_state_timestamp_seconds", []string{"service", "web"}, 1700000000.5},
 		{"swarm_manager_node_state", []string{"node_id", "n2", "hostname", "b\uFFFD", "state", "down", "availability", "drain"}, 1},
 		{"swarm_volume_waiting_tasks", []string{"service", "db", "volume", "data", "node", "b", "state", "placed"}, 1},
+		{"swarm_volume_standby_stale", []string{"volume", "data"}, 1},
+		{"swarm_volume_standby_freeze_seconds", []string{"volume", "data"}, 0.5},
 		{"swarm_volumes_moving", []string{"phase", "copying"}, 2},
 		{"swarm_manager_members", []string{"state", "unreachable"}, 1},
 		{"swarm_manager_spare_members", nil, 2},

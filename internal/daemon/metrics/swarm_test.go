@@ -7,6 +7,7 @@ import (
 
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/swarm/manager"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // leading is the state of a leader, with a different value for each count.
@@ -25,6 +26,9 @@ var leading = metrics.Swarm{ID: "s", NodeID: "n", Manager: true, CertificateFrom
 	},
 	Managers: manager.ManagerCounts{Reachable: 7, Unreachable: 1},
 	Volumes: manager.VolumeCounts{
+		Standbys: map[string]*volumestatus.Standby{
+			"data": {Node: &volumestatus.Node{Hostname: "c"}, Time: time.Unix(1, 0), Frozen: time.Second / 2, Stale: true},
+		},
 		Waiting: map[manager.VolumeWait]int{{Service: "db", Volume: "data", Node: "b", State: "placed"}: 1},
 		Moving:  map[string]int{"copying": 2},
 	},

@@ -94,11 +94,13 @@ func subjectOf(r *http.Request) subject {
 		}
 	case "skep networks":
 		s.object, s.name = "node", query.Get("node")
-	case "skep move", "skep cancel-move", "skep use", "skep give-up", "skep files":
+	case "skep move", "skep cancel-move", "skep use", "skep give-up", "skep files", "skep export", "skep import",
+		"skep failover":
 		s.object, s.name, s.target = "volume", strings.TrimPrefix(name, "volumes/"), query.Get("node")
 		if strings.Contains(r.URL.Path, "/skep/volumes//") { // a directory
 			s.name = "/" + s.name
 		}
+		s.name = strings.Join(append([]string{s.name}, query["with"]...), ",")
 		if Bool(r, "replace") {
 			s.settings = "replace"
 		}

@@ -132,6 +132,7 @@ func accessTable() map[string]access {
 		"RaftTransport/Messages":      forManagers,
 		"RaftTransport/Snapshot":      forManagers,
 		"Volumes/CancelMove":          forManagers,
+		"Volumes/FailOver":            forManagers,
 		"Volumes/GiveUp":              forManagers,
 		"Volumes/List":                forManagers,
 		"Volumes/Move":                forManagers,

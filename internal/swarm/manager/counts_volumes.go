@@ -1,9 +1,12 @@
 package manager
 
 import (
+	"time"
+
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // VolumeCounts is the state of the swarm's local volumes.
@@ -12,6 +15,8 @@ type VolumeCounts struct {
 	Waiting map[VolumeWait]int
 	// Moving has the number of volumes that are being moved, for each phase of a move.
 	Moving map[string]int
+	// Standbys has an entry for each volume that has a standby, or should.
+	Standbys map[string]*volumestatus.Standby
 }
 
 // VolumeWait is the data that a task of a service waits for.
@@ -30,6 +35,7 @@ func countVolumes(v *store.View, settings localvolume.Settings) VolumeCounts {
 		string(localvolume.Checking): 0, string(localvolume.Stopping): 0,
 		string(localvolume.Copying): 0, string(localvolume.Installing): 0,
 	}}
+	c.Standbys = volumes.StandbyStatus(v, time.Now())
 	for r := range volumes.All(v) {
 		if r.Move != nil {
 			c.Moving[string(r.Move.Phase)]++

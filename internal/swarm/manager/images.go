@@ -51,12 +51,8 @@ func (i *images) Bring(ctx context.Context, r *skepv1.BringRequest) (*skepv1.Bri
 	if i.copyImage == nil {
 		return i.UnimplementedImagesServer.Bring(ctx, r)
 	}
-	image := t.GetSpec().GetContainer().GetImage()
-	resolved := extension.ResolvedImage(t.GetSpec().GetContainer())
-	if resolved != nil && len(resolved.GetIds()) == 0 {
-		image = extension.NameWithDigest(resolved)
-	}
-	brought, err := i.copyImage(ctx, t.GetNodeId(), image, resolved.GetIds())
+	image, ids := extension.ImageToCopy(t.GetSpec().GetContainer())
+	brought, err := i.copyImage(ctx, t.GetNodeId(), image, ids)
 	if err != nil {
 		code := codes.Unavailable
 		switch {

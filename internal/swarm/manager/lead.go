@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/roles"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/standbycontroller"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumecontroller"
 )
 
@@ -64,6 +65,9 @@ func (m *Manager) lead(ctx context.Context, s *services) {
 		"schedule tasks":             taskScheduler.Run,
 		"track volumes":              volumeController.Run,
 		"broker logs":                s.logs.Run,
+	}
+	if m.cfg.VolumeEngines != nil {
+		work["renew standbys"] = standbycontroller.Controller{Store: m.store, Engines: m.cfg.VolumeEngines, Logger: m.log}.Run
 	}
 	if m.cfg.Measure != nil {
 		work["scale services"] = autoscaler.New(autoscaler.Config{Store: m.store, Measure: m.cfg.Measure, Logger: m.log}).Run

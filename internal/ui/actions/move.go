@@ -62,7 +62,7 @@ func moveVolume(ctx context.Context, t *target) (*plan, error) {
 		"The page Volumes shows the progress.",
 	}, p.Effects...)
 	if len(v.Services) > 0 {
-		p.Warn = []string{"The tasks of " + list(v.Services) + " that mount it stop until the copy is complete."}
+		p.Warn = []string{"The tasks of " + list(v.Services) + " that mount it stop for the last part of the copy."}
 	}
 	p.Fields = []field{{Name: "node", Label: "To node", Type: "select", Options: targets}}
 	if len(v.Copies)+len(v.Unrecorded) > 0 {

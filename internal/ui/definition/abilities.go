@@ -64,6 +64,8 @@ func explainLabel(name, value string, spec *swarmv1.ServiceSpec) string {
 		if d := skeplabel.DrainOf(a); d != nil {
 			return "Before a task stops, it keeps running for " + d.String() + " without new connections."
 		}
+	case skeplabel.Standby:
+		return "Another node keeps a copy of each replica's data, which is renewed every " + value + "."
 	}
 	return choices[name+"="+value]
 }

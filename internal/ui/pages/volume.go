@@ -19,6 +19,7 @@ type volumePlace struct {
 	State    state  // without a word if the swarm does not track the volume
 	Sentence string // what is wrong, or what happens now
 	Copies   []string
+	Standby  *volumestatus.Standby // nil without a complete copy
 }
 
 func placeOf(v *model.Volume) volumePlace {
@@ -34,6 +35,13 @@ func placeOf(v *model.Volume) volumePlace {
 		p.Node = s.Current.Node.String()
 	}
 	p.State, p.Sentence = volumeState(s)
+	offer := s.Standby.Offer(s.Name)
+	if offer != "" {
+		p.Standby = s.Standby
+	}
+	if s.IsLost() && offer != "" {
+		p.Sentence = "Bring the data back, or " + offer
+	}
 	return p
 }
 
@@ -46,7 +54,7 @@ func volumeState(s *volumestatus.Volume) (state, string) {
 	switch {
 	case s.Move != nil:
 		step := string(s.Move.Phase)
-		if s.Move.Phase == localvolume.Copying && s.Move.Size > 0 {
+		if s.Move.IsCopying() && s.Move.Size > 0 {
 			step = fmt.Sprintf("%d%% copied", min(100, 100*s.Move.Copied/s.Move.Size))
 		}
 		return state{model.Waiting, "moving"}, fmt.Sprintf("To %s: %s.", s.Move.To, step)
@@ -62,6 +70,8 @@ func volumeState(s *volumestatus.Volume) (state, string) {
 		return state{model.Failed, "node down"}, ""
 	case s.Current != nil && s.Current.Node.Removed:
 		return state{model.Failed, "node removed"}, "Let the machine join again, or run skep volume give-up " + s.Name
+	case s.Standby != nil && s.Standby.Stale:
+		return state{model.Failed, "standby stale"}, "The data is current, but " + s.Standby.Warning() + "."
 	case s.Writer != "" && len(s.Services) > 0:
 		return state{model.Healthy, "current"}, "Services that write to it wait for the container " + s.Writer + "."
 	case s.LastMove != nil && s.LastMove.Error != "":

@@ -28,6 +28,12 @@ func TestPlaceOf_saysWhereTheDataIs(t *testing.T) {
 		"n1|current|The move to n2 was undone: full|": {
 			State: localvolume.Placed, Current: current, LastMove: &volumestatus.MoveResult{To: n2, Error: "full"},
 		},
+		"n3|node down|Bring the data back, or continue on n2 with the data of 1970-01-01 00:00:01 UTC: skep volume failover a|": {
+			Name: "a", State: localvolume.Placed, Current: lost, Standby: &volumestatus.Standby{Node: &n2, Time: time.Unix(1, 0)},
+		},
+		"n1|standby stale|The data is current, but there is no standby yet: full.|": {
+			State: localvolume.Placed, Current: current, Standby: &volumestatus.Standby{Stale: true, Problem: "full"},
+		},
 		"n3|node down||": {State: localvolume.Placed, Current: lost},
 		"n1|missing|The volume has vanished from its node.|": {State: localvolume.Missing, Current: current},
 	} {

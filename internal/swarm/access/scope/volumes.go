@@ -62,6 +62,12 @@ func (l volumeLister) List(
 			continue
 		}
 		hideOtherUsers(&v, services)
+		isHidden := func(name string) bool {
+			return !localvolume.IsDirectory(name) && !l.user.SeesVolume(name, labels[name])
+		}
+		if v.Standby != nil && slices.ContainsFunc(v.Standby.Volumes, isHidden) {
+			v.Standby.Volumes, v.Standby.Problem = nil, ""
+		}
 		encoded, err := json.Marshal(v)
 		if err != nil {
 			return nil, err

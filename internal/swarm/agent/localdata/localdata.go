@@ -116,18 +116,25 @@ func (m *Machine) read(ctx context.Context, name string, examine func(context.Co
 	return data, err
 }
 
+// DirectoryOf returns the directory that containers get from a local volume, or "" if the engine mounts a disk for them.
+func DirectoryOf(v *volume.Volume) string {
+	switch device, flags := v.Options["device"], strings.Split(v.Options["o"], ","); {
+	case device == "":
+		return v.Mountpoint
+	case slices.Contains(flags, "bind"), slices.Contains(flags, "rbind"):
+		return device
+	}
+	return ""
+}
+
 // contentsOf describes the directory that containers get from a volume, whether or not one has mounted it now.
 func contentsOf(v *volume.Volume) (Data, error) {
-	device, flags := v.Options["device"], strings.Split(v.Options["o"], ",")
-	switch {
-	case device == "":
-		return examine(v.Mountpoint)
-	case slices.Contains(flags, "bind"), slices.Contains(flags, "rbind"):
-		contents, err := examine(device)
-		contents.isRedirected = true
-		return contents, err
+	if DirectoryOf(v) == "" {
+		return Data{Exists: true}, nil // the engine fails without the disk
 	}
-	return Data{Exists: true}, nil // the engine mounts the disk itself, and fails without it
+	contents, err := examine(DirectoryOf(v))
+	contents.isRedirected = contents.isRedirected || v.Options["device"] != ""
+	return contents, err
 }
 
 func tokenFile(mountpoint string) string {

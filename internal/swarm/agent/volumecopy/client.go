@@ -13,7 +13,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 	"unicode"
 
@@ -25,6 +24,8 @@ import (
 const (
 	// workTimeout is how long a node may take to measure, sync, install or remove a volume.
 	workTimeout = 10 * time.Minute
+	// copyTimeout is how long a node may take to copy data on its own disks, or to pull an image.
+	copyTimeout = 6 * time.Hour
 	// answerGrace is how long a target that has stopped reading may take to say why.
 	answerGrace = 5 * time.Second
 	// relayBuffer is the most data of a copy that the leader holds, in bytes.
@@ -119,11 +120,17 @@ func newRequest(method, volume, operation string, query url.Values) *http.Reques
 	}
 }
 
-var errSlow = fmt.Errorf("it has not answered within %s", workTimeout)
+func errSlow(timeout time.Duration) error {
+	return fmt.Errorf("it has not answered within %s", timeout)
+}
 
-// call sends a request without a body, and decodes the response into answer unless that is nil.
+// call sends a short request, and decodes the response into answer unless that is nil.
 func (n Node) call(ctx context.Context, r *http.Request, answer any) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, workTimeout, errSlow)
+	return n.callWithin(ctx, workTimeout, r, answer)
+}
+
+func (n Node) callWithin(ctx context.Context, timeout time.Duration, r *http.Request, answer any) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errSlow(timeout))
 	defer cancel()
 	conn, err := n.connect(ctx)
 	if err != nil {
@@ -193,132 +200,3 @@ func PlainText(text string) string {
 		return ' '
 	}, text[:min(len(text), maxMessage)])
 }
-
-// Copy is localvolume.Engines.Copy for two nodes.
-func Copy(ctx context.Context, volume string, from, to Node, attempt string, progress func(copied int64)) error {
-	// Removing earlier attempts may take longer than a stream may stall.
-	if err := to.Discard(ctx, volume, ""); err != nil {
-		return &localvolume.TargetError{Err: err}
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	r := &relay{volume: volume, from: from, to: to, progress: progress, ctx: ctx, cancel: cancel}
-	defer r.stopWatchdog()
-	err := r.run(attempt)
-	if err != nil {
-		return cmp.Or(context.Cause(ctx), err)
-	}
-	return nil
-}
-
-// relay passes the response of the source to the target. The first failure is the cause of ctx.
-type relay struct {
-	volume   string
-	from, to Node
-	progress func(copied int64)
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
-	export   *http.Response
-	watchdog *time.Timer
-}
-
-func (r *relay) sourceError(err error) error {
-	return fmt.Errorf("cannot read volume %s on node %s: %w", r.volume, r.from.Name, err)
-}
-
-func (r *relay) targetError(err error) error {
-	if status, ok := errors.AsType[*engine.StatusError](err); ok && status.Status == http.StatusBadRequest {
-		return fmt.Errorf("node %s has rejected volume %s from node %s: %w", r.to.Name, r.volume, r.from.Name, err)
-	}
-	return &localvolume.TargetError{Err: fmt.Errorf("cannot copy volume %s to node %s: %w", r.volume, r.to.Name, err)}
-}
-
-var errStalled = fmt.Errorf("no data has moved for %s", stallTimeout)
-
-// failAfter ends the copy with an error unless it is called again within d.
-func (r *relay) failAfter(d time.Duration, blame func(error) error, err error) {
-	r.stopWatchdog()
-	r.watchdog = time.AfterFunc(d, func() { r.cancel(blame(err)) })
-}
-
-func (r *relay) stopWatchdog() {
-	if r.watchdog != nil {
-		r.watchdog.Stop()
-	}
-}
-
-func (r *relay) run(attempt string) error {
-	r.failAfter(stallTimeout, r.sourceError, errStalled)
-	source, err := r.from.connect(r.ctx)
-	if err != nil {
-		return r.sourceError(err)
-	}
-	defer source.Close()
-	r.export, err = source.roundTrip(newRequest(http.MethodPost, r.volume, opExport, nil)) //nolint:bodyclose // see call
-	if err != nil {
-		return r.sourceError(err)
-	}
-	r.failAfter(stallTimeout, r.targetError, errStalled)
-	target, err := r.to.connect(r.ctx)
-	if err != nil {
-		return r.targetError(err)
-	}
-	defer target.Close()
-
-	// The target may answer before it has read everything.
-	var sending sync.WaitGroup
-	defer sending.Wait()
-	sending.Go(func() {
-		stage := newRequest(http.MethodPost, r.volume, opStage, attemptQuery(attempt))
-		stage.Body, stage.ContentLength = relayBody{r}, -1
-		if err := stage.Write(target); err != nil {
-			r.failAfter(answerGrace, r.targetError, err)
-			return
-		}
-		r.failAfter(workTimeout, r.targetError, errSlow)
-	})
-	_, err = target.readResponse() //nolint:bodyclose // see call
-	if err != nil {
-		err = r.targetError(err)
-	}
-	r.cancel(err)
-	return err
-}
-
-// relayBody is the body of the request to the target.
-type relayBody struct{ *relay }
-
-// Read reads from the source.
-func (b relayBody) Read(p []byte) (int, error) {
-	b.failAfter(stallTimeout, b.sourceError, errStalled)
-	n, err := b.export.Body.Read(p)
-	if message := b.export.Trailer.Get(errorTrailer); message != "" {
-		err = errors.New(message)
-	}
-	if err != nil && !errors.Is(err, io.EOF) {
-		b.cancel(b.sourceError(errors.New(PlainText(err.Error()))))
-	}
-	b.failAfter(stallTimeout, b.targetError, errStalled)
-	return n, err
-}
-
-// WriteTo copies in larger pieces than package http would, and reports the progress.
-func (b relayBody) WriteTo(w io.Writer) (copied int64, err error) {
-	buf := make([]byte, relayBuffer)
-	for {
-		n, readErr := b.Read(buf)
-		if _, err := w.Write(buf[:n]); err != nil {
-			return copied, err
-		}
-		copied += int64(n)
-		b.progress(copied)
-		if errors.Is(readErr, io.EOF) {
-			return copied, nil
-		}
-		if readErr != nil {
-			return copied, readErr
-		}
-	}
-}
-
-func (relayBody) Close() error { return nil }

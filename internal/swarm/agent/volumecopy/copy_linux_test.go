@@ -74,7 +74,7 @@ func newMachine(t *testing.T, name string) *machine {
 func (m *machine) startDaemon() {
 	dial := serve(m.t, m)
 	dialEngine := func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }
-	server, err := NewServer("unix:///engine", dialEngine, true, slog.New(slog.DiscardHandler))
+	server, err := NewServer(Config{Address: "unix:///engine", Dial: dialEngine, Writable: true, Logger: slog.New(slog.DiscardHandler)})
 	must(m.t, err)
 	if !server.CanCopy() {
 		m.t.Skip(server.unreadable)
@@ -144,7 +144,7 @@ func withMachines(t *testing.T, test func(t *testing.T, from, to *machine)) {
 }
 
 func (m *machine) copyFrom(source Node, attempt string) error {
-	return Copy(m.t.Context(), "data", source, m.Node, attempt, func(int64) {})
+	return Copy(m.t.Context(), "data", source, m.Node, localvolume.Pass{Attempt: attempt}, func(int64) {})
 }
 
 func wantError(t *testing.T, err error, text string, dueToTarget bool) {
@@ -161,7 +161,7 @@ func TestInstall_createsTheVolumeWithTheLabelsOfTheSource(t *testing.T) {
 		from.write(content)
 		from.labels = map[string]string{"com.docker.stack.namespace": "shop"}
 		var copied int64
-		must(t, Copy(t.Context(), "data", from.Node, to.Node, "a", func(n int64) { copied = n }))
+		must(t, Copy(t.Context(), "data", from.Node, to.Node, localvolume.Pass{Attempt: "a"}, func(n int64) { copied = n }))
 		if entries, _ := os.ReadDir(to.root + "/volumes"); len(entries) > 0 || copied < 1<<20 {
 			t.Errorf("before Install, the engine sees %v, and the progress is %d", entries, copied)
 		}
@@ -293,7 +293,7 @@ func TestCopy_endsIfANodeStalls(t *testing.T) {
 	withMachines(t, func(t *testing.T, from, to *machine) {
 		wantError(t, to.copyFrom(silent(t), "a"), "node silent", false)
 		to.wantStaged(0)
-		err := Copy(t.Context(), "data", from.Node, silent(t), "a", func(int64) {})
+		err := Copy(t.Context(), "data", from.Node, silent(t), localvolume.Pass{Attempt: "a"}, func(int64) {})
 		wantError(t, err, "to node silent: no data has moved", true)
 	})
 }
@@ -360,5 +360,27 @@ func TestUsage_reportsHowTheEngineMapsUsers(t *testing.T) {
 				t.Errorf("%s: got %+v, %v", m.Name, got, err)
 			}
 		}
+	})
+}
+
+func TestCopy_continuesFromLivePasses(t *testing.T) {
+	withMachines(t, func(t *testing.T, from, to *machine) {
+		content, sent := strings.Repeat("x", 1<<20), int64(0)
+		pass := func(p localvolume.Pass) error {
+			p.Attempt = "a"
+			return Copy(t.Context(), "data", from.Node, to.Node, p, func(n int64) { sent = n })
+		}
+		from.write(content)
+		from.containers = []string{"db"}
+		must(t, pass(localvolume.Pass{Live: true}))
+		wantError(t, to.Install(t.Context(), "data", "a"), "the copied data is gone", true)
+		wantError(t, pass(localvolume.Pass{Continues: true}), "container db runs", false)
+		from.write(content + "more")
+		must(t, errors.Join(pass(localvolume.Pass{Continues: true}), to.Install(t.Context(), "data", "a")))
+		if to.wantContent(content + "more"); sent > 1000 {
+			t.Errorf("the last pass has %d bytes", sent)
+		}
+		from.wantStaged(0)
+		wantError(t, pass(localvolume.Pass{Continues: true}), "restarted", false)
 	})
 }

@@ -5,32 +5,68 @@
 // target extracts it into a staging directory, and later exchanges that with the volume's directory in one system
 // call. Staged data is known only in memory, so a restart discards it. The [Files] of a project are staged too.
 //
+// Exports and standbys are made from a snapshot: passes while the writers run, and a last one while they are frozen.
+//
 // The package never decides which copy is current, and never changes the source.
 package volumecopy
 
 import (
+	"context"
+	"log/slog"
 	"regexp"
 	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/swarm/agent/freezer"
 )
 
 // Prefix begins the paths of a Server, which continue with NAME/OPERATION. Nodes of earlier releases and stock
 // engines answer them with 403 or 404, which a Server never does.
 const Prefix = "/skep/volume-data/"
 
-// The operations. Only opInspect and opUsage are a GET. Release 0.2.0 answers opInspect, opRetire and opFiles
-// with 501.
+// The operations. Only opInspect and opUsage are a GET. Release 0.2.0 answers opInspect, opRetire, and all from
+// opFiles on with 501. The parameter tokens is a JSON map from the names of volumes to their tokens.
 const (
 	opInspect = "inspect" // ?path= for a directory, with any NAME; returns a localdata.Data
 	opRetire  = "retire"  // ?token=
 	opUsage   = "usage"   // ?limit=BYTES, or ?first=1 to stop at the first file; returns a Usage
-	opExport  = "export"  // returns a line with a header, and an archive; a failure is in errorTrailer
-	opStage   = "stage"   // ?attempt=; takes the result of opExport
+	opExport  = "export"  // ?attempt=&live=&continues=; returns a line with a header, and an archive; a failure is in errorTrailer
+	opStage   = "stage"   // ?attempt=&continues=; takes the result of opExport
 	opInstall = "install" // ?attempt=
 	opDiscard = "discard" // ?attempt=, or all attempts without it
 	opFiles   = "files"   // ?stack=&fill=; takes a tar archive, and returns the paths that were kept
+	opTar     = "tar"     // ?tokens=; returns a tar archive
+	opImport  = "import"  // ?name=&stack=; takes a tar archive, and returns the name of the older copy
+	opImage   = "image"   // takes a task in protobuf
+
+	// For these, NAME is the ID of a standby.
+	opRound          = "round"           // ?tokens=&base=; returns a stream, and the length of the freeze in frozenTrailer
+	opStandbyBase    = "standby-base"    // ?tokens=; returns the base for opRound
+	opStandbyStore   = "standby-store"   // ?tokens=&time=; takes the result of opRound
+	opStandbyInstall = "standby-install" // ?tokens=&older=; returns the time of the data
+	opStandbyRemove  = "standby-remove"
 )
 
-const errorTrailer = "Skep-Error"
+const (
+	errorTrailer  = "Skep-Error"
+	frozenTrailer = "Skep-Frozen"
+)
+
+// Config configures a Server.
+type Config struct {
+	// Address and Dial lead to the engine. Writable says whether managers may change it.
+	Address  string
+	Dial     engine.DialFunc
+	Writable bool
+	Freezer  *freezer.Freezer
+	// PullImage pulls the image of a task that is not assigned to this node.
+	PullImage func(context.Context, *swarmv1.Task) error
+	Logger    *slog.Logger
+}
+
+// clientTimeout is how long the client of an export or an import may move no data.
+const clientTimeout = 30 * time.Minute
 
 // stallTimeout is how long a copy may move no data. A machine that loses power does not close its connections.
 const stallTimeout = 2 * time.Minute
@@ -52,6 +88,8 @@ type header struct {
 	Labels map[string]string
 	// UserMapping is the engine's userns-remap as UID.GID, or empty without one.
 	UserMapping string
+	// Live is set if containers may have written during the pass, so that another one must follow.
+	Live bool
 }
 
 // maxHeader is the maximum size of a header in bytes.

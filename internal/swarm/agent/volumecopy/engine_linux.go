@@ -1,6 +1,7 @@
 package volumecopy
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,6 +21,8 @@ import (
 
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/swarm/agent/localdata"
+	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 const (
@@ -96,6 +99,19 @@ func (e localEngine) storage(ctx context.Context) (*storage, error) {
 	return s, err
 }
 
+func (s *storage) owner() (o archive.Owner) {
+	_, _ = fmt.Sscanf(s.userMapping, "%d.%d", &o.RootUID, &o.RootGID) // empty without userns-remap
+	return o
+}
+
+func (s *storage) checkUserMapping(ofSource string) error {
+	if ofSource == s.userMapping {
+		return nil
+	}
+	return immovableError(fmt.Sprintf("the engines map users differently: userns-remap is %s here and %.40s on "+
+		"the source", cmp.Or(s.userMapping, "off"), cmp.Or(ofSource, "off")))
+}
+
 func isWithin(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
 // hasOwnMount reports whether the volumes are on another mount than the engine's directory. Files cannot be
@@ -109,7 +125,7 @@ func (s *storage) hasOwnMount() bool {
 // stagingArea returns the directory for the staged data of a volume. The engine takes each directory in s.volumes
 // for a volume when it starts, so if they have their own mount, the only place is beside the volume's data.
 func (s *storage) stagingArea(volume string) string {
-	if s.hasOwnMount() {
+	if s.hasOwnMount() && !localvolume.IsDirectory(volume) {
 		return filepath.Join(s.volumes, volume, stagingName)
 	}
 	return filepath.Join(s.root, stagingName)
@@ -131,10 +147,21 @@ func (s *storage) stagingAreas() ([]string, error) {
 }
 
 // space returns the free bytes of the volumes' file system, and how many of them a copy must leave.
-func (s *storage) space() (free, reserve int64, err error) {
+func (s *storage) space() (free, reserve int64, err error) { return spaceOf(s.volumes) }
+
+// makeDir creates a directory if it is missing, and returns how many bytes a copy must leave free there.
+func makeDir(dir string) (reserve int64, err error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return 0, err
+	}
+	_, reserve, err = spaceOf(dir)
+	return reserve, err
+}
+
+func spaceOf(dir string) (free, reserve int64, err error) {
 	var fs unix.Statfs_t
-	if err := unix.Statfs(s.volumes, &fs); err != nil {
-		return 0, 0, fmt.Errorf("read the free space of %s: %w", s.volumes, err)
+	if err := unix.Statfs(dir, &fs); err != nil {
+		return 0, 0, fmt.Errorf("read the free space of %s: %w", dir, err)
 	}
 	size := float64(fs.Blocks) * float64(fs.Bsize)
 	return int64(fs.Bavail) * int64(fs.Bsize), int64(min(size*reserveShare, maxReserve)), nil

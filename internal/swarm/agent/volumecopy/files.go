@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -15,7 +16,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Files are files of a project for a volume; see volumestatus.FilesSuffix.
+// Files are a tar archive for a volume; see volumestatus.FilesSuffix and ImportSuffix.
 type Files struct {
 	Volume, Stack string
 	// Fill is set if the volume is to get all entries. It must be empty then, or not exist.
@@ -27,19 +28,27 @@ type Files struct {
 
 // SendFiles writes files into a volume, and returns volumestatus.FilesResponse.Kept.
 func (n Node) SendFiles(ctx context.Context, files Files) (kept []string, err error) {
+	query := url.Values{"stack": {files.Stack}, "fill": {strconv.FormatBool(files.Fill)}}
+	err = n.upload(ctx, newRequest(http.MethodPost, files.Volume, opFiles, query), files, stallTimeout, &kept)
+	for i := range kept {
+		kept[i] = PlainText(kept[i])
+	}
+	return kept, err
+}
+
+// upload sends a request with an archive that may stall for the time patience, and decodes the response into answer.
+func (n Node) upload(ctx context.Context, r *http.Request, files Files, patience time.Duration, answer any) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watchdog := time.AfterFunc(stallTimeout, func() { cancel(errStalled) })
+	watchdog := time.AfterFunc(patience, func() { cancel(fmt.Errorf("no data has moved for %s", patience)) })
 	defer watchdog.Stop()
-	query := url.Values{"stack": {files.Stack}, "fill": {strconv.FormatBool(files.Fill)}}
-	r := newRequest(http.MethodPost, files.Volume, opFiles, query)
 	r.Body = io.NopCloser(io.TeeReader(files.Archive, writerFunc(func(p []byte) (int, error) {
-		watchdog.Reset(stallTimeout)
+		watchdog.Reset(patience)
 		return len(p), nil
 	})))
 	conn, err := n.connect(ctx)
 	if err != nil {
-		return nil, explainUnsupported(err)
+		return explainUnsupported(err)
 	}
 	var sending sync.WaitGroup // the node may answer before it has read everything
 	defer sending.Wait()
@@ -53,15 +62,12 @@ func (n Node) SendFiles(ctx context.Context, files Files) (kept []string, err er
 	})
 	resp, err := conn.readResponse() //nolint:bodyclose // see call
 	if err == nil {
-		err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&kept)
+		err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(answer)
 	}
 	if err != nil {
-		return nil, cmp.Or(context.Cause(ctx), explainUnsupported(err))
+		return cmp.Or(context.Cause(ctx), explainUnsupported(err))
 	}
-	for i := range kept {
-		kept[i] = PlainText(kept[i])
-	}
-	return kept, nil
+	return nil
 }
 
 func explainUnsupported(err error) error {

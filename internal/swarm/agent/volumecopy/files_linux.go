@@ -42,9 +42,9 @@ func (s *Server) receiveFiles(w http.ResponseWriter, r *http.Request, name strin
 	if err := errors.Join(spaceErr, err); err != nil {
 		return nil, err
 	}
-	project := archive.Project{Dir: data.dir, Volume: v.dataDir(), Reserve: reserve, OnlySupplied: !isNew}
-	_, _ = fmt.Sscanf(v.userMapping, "%d.%d", &project.RootUID, &project.RootGID) // empty without userns-remap
-	body := &requestBody{ctx: ctx, body: r.Body, conn: http.NewResponseController(w)}
+	project := archive.Project{OnlySupplied: !isNew}
+	project.Destination = archive.Destination{Dir: data.dir, Volume: v.dataDir(), Reserve: reserve, Owner: v.owner()}
+	body := newRequestBody(ctx, w, r, leaderTimeout)
 	if err := project.Stage(ctx, body); err != nil {
 		return nil, err
 	}

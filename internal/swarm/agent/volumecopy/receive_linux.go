@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
+	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/swarm/agent/localdata"
@@ -66,23 +67,24 @@ func (s *Server) sweepWhenEngineAnswers(ctx context.Context) {
 
 // stage extracts the result of an export into a new staging directory.
 func (s *Server) stage(w http.ResponseWriter, r *http.Request, name, attempt string) error {
-	ctx, cancel := context.WithCancel(r.Context())
-	defer cancel()
-	end, err := s.staging.begin(ctx, name, operation{attempt: attempt, cancel: cancel}, func(string) bool { return true })
+	ctx, end, err := s.staging.preempt(r.Context(), name, attempt)
 	if err != nil {
 		return err
 	}
 	defer end()
-	body := &requestBody{ctx: ctx, body: r.Body, conn: http.NewResponseController(w)}
+	body := newRequestBody(ctx, w, r, leaderTimeout)
 	defer context.AfterFunc(ctx, body.interrupt)()
-	err = s.receive(ctx, bufio.NewReaderSize(body, maxHeader), name, attempt)
+	receive := s.receive
+	if dockerapi.Bool(r, "continues") {
+		receive = s.receiveChanges
+	}
+	err = receive(ctx, bufio.NewReaderSize(body, maxHeader), name, attempt)
 	if err == nil {
 		return nil
 	}
 	s.log.Warn("receiving a volume failed", "volume", name, "err", err)
 	s.staging.drop(name)
 	s.staging.garbage.Notify()
-	w.Header().Set("Connection", "close") // or the server would wait for more of the body before it answers
 	switch {
 	case ctx.Err() != nil:
 		return errdefs.ErrAborted.WithMessage("another request has ended the copy")
@@ -102,13 +104,11 @@ func (s *Server) receive(ctx context.Context, stream *bufio.Reader, name, attemp
 		s.log.Warn("cannot remove an unused copy of a volume; remove it by hand", "err", err)
 	}
 	var source header
-	line, err := stream.ReadSlice('\n')
-	if err != nil || json.Unmarshal(line, &source) != nil {
-		return fmt.Errorf("%w: it has no header", archive.ErrInvalid)
+	if err := readHeader(stream, &source); err != nil {
+		return err
 	}
-	if source.UserMapping != v.userMapping {
-		return immovableError(fmt.Sprintf("the engines map users differently: userns-remap is %s here and %.40s on "+
-			"the source", cmp.Or(v.userMapping, "off"), cmp.Or(source.UserMapping, "off")))
+	if err := v.checkUserMapping(source.UserMapping); err != nil {
+		return err
 	}
 	if v.hasOwnMount() { // the staging area is in the volume's directory
 		if _, err := s.engine.create(ctx, v, source.Labels); err != nil {
@@ -126,7 +126,32 @@ func (s *Server) receive(ctx context.Context, stream *bufio.Reader, name, attemp
 	if err := archive.Extract(ctx, stream, data.dir, reserve); err != nil {
 		return err
 	}
-	data.labels, data.complete = source.Labels, true
+	data.labels, data.complete = source.Labels, !source.Live
+	return nil
+}
+
+var errGone = errdefs.ErrConflict.WithMessage("the copied data is gone; its skep daemon may have restarted")
+
+// receiveChanges applies a further pass to staged data.
+func (s *Server) receiveChanges(ctx context.Context, stream *bufio.Reader, name, attempt string) error {
+	data := s.staging.get(name)
+	if data == nil || data.attempt != attempt {
+		return errGone
+	}
+	var source header
+	_, reserve, err := spaceOf(data.dir)
+	if err := cmp.Or(err, readHeader(stream, &source)); err != nil {
+		return err
+	}
+	data.complete = !source.Live // the caller drops the data after an error
+	return archive.Extract(ctx, stream, data.dir, reserve)
+}
+
+func readHeader(stream *bufio.Reader, head any) error {
+	line, err := stream.ReadSlice('\n')
+	if err != nil || json.Unmarshal(line, head) != nil {
+		return fmt.Errorf("%w: it has no header", archive.ErrInvalid)
+	}
 	return nil
 }
 
@@ -139,7 +164,7 @@ func (s *Server) install(ctx context.Context, name, attempt string) error {
 	defer end()
 	data := s.staging.get(name)
 	if data == nil || !data.complete || data.attempt != attempt {
-		return errdefs.ErrConflict.WithMessage("the copied data is gone; its skep daemon may have restarted")
+		return errGone
 	}
 	v, err := s.findUnused(ctx, name)
 	if err != nil {
@@ -157,15 +182,20 @@ func (s *Server) install(ctx context.Context, name, attempt string) error {
 	// From here on, the directory may have the volume's former contents, which must never be installed.
 	defer s.staging.garbage.Notify()
 	defer s.staging.drop(name)
+	return s.swap(ctx, v, tree)
+}
+
+// swap exchanges the contents of a volume with a tree, and returns when that is on disk.
+func (s *Server) swap(ctx context.Context, v *volume, tree string) error {
 	if err := exchange(tree, v.dataDir()); err != nil {
 		return err
 	}
 	// A container that has started meanwhile may have mounted the former contents.
-	if err := s.engine.checkUnused(context.WithoutCancel(ctx), name); err != nil {
+	if err := s.engine.checkUnused(context.WithoutCancel(ctx), v.name); err != nil {
 		return errors.Join(err, exchange(tree, v.dataDir()))
 	}
 	// The engine syncs its database, but not the directories of a new volume.
-	return syncDirs(v.dataDir(), filepath.Dir(v.dataDir()), v.volumes, data.dir)
+	return syncDirs(v.dataDir(), filepath.Dir(v.dataDir()), v.volumes, filepath.Dir(tree))
 }
 
 func exchange(a, b string) error {

@@ -16,12 +16,16 @@ import (
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/lib/capability"
+	"github.com/skep/skep/internal/swarm/agent/freezer"
 	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // leaderTimeout is how long a node waits for the leader during a copy. It is longer than stallTimeout, so that the
@@ -36,19 +40,24 @@ type Server struct {
 	unreadable string
 	writable   bool
 	staging    *staging
+	freezer    *freezer.Freezer
+	pullImage  func(context.Context, *swarmv1.Task) error
 	log        *slog.Logger
 }
 
-// NewServer returns a Server for the engine at address. writable says whether managers may change the engine.
-func NewServer(address string, dial engine.DialFunc, writable bool, log *slog.Logger) (*Server, error) {
+// NewServer returns a Server.
+func NewServer(cfg Config) (*Server, error) {
 	var unused struct{ engine.Observer } // only a running engine calls its observer
-	e, err := engine.New(engine.Config{Address: address, Dial: dial, Observer: unused})
+	e, err := engine.New(engine.Config{Address: cfg.Address, Dial: cfg.Dial, Observer: unused})
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{engine: localEngine{e}, writable: writable, staging: newStaging(), log: log}
+	s := &Server{
+		engine: localEngine{e}, writable: cfg.Writable, staging: newStaging(),
+		freezer: cfg.Freezer, pullImage: cfg.PullImage, log: cfg.Logger,
+	}
 	s.machine = localdata.Machine{IssuesTokens: true, Dial: func(ctx context.Context) (net.Conn, error) {
-		return dial(ctx, e.Address().Network, e.Address().Target)
+		return cfg.Dial(ctx, e.Address().Network, e.Address().Target)
 	}}
 	if missing := missingCapabilities(); len(missing) > 0 {
 		s.unreadable = "its skep daemon lacks the capabilities " + strings.Join(missing, ", ")
@@ -81,6 +90,7 @@ func (s *Server) CanCopy() bool { return s.writable && s.unreadable == "" }
 
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := s.serve(w, r); err != nil {
+		w.Header().Set("Connection", "close") // or the server would wait for more of the body before it answers
 		// An interrupted read cancels the context, but the manager may still be connected.
 		dockerapi.WriteError(w, r.WithContext(context.WithoutCancel(r.Context())), err)
 	}
@@ -88,8 +98,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	name, operation, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, Prefix), "/")
-	if !IsVolumeName(name) {
-		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("%.80q is not the name of a local volume", name))
+	if err := checkName(name); err != nil {
+		return err
 	}
 	attempt := r.URL.Query().Get("attempt")
 	switch r.Method + " " + operation {
@@ -117,8 +127,55 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		return s.install(r.Context(), name, attempt)
 	case "POST " + opDiscard:
 		return s.discard(r.Context(), name, attempt)
+	case "POST " + opTar:
+		return s.sendTar(w, r)
+	case "POST " + opImport:
+		return s.importTar(w, r)
+	case "POST " + opImage:
+		return s.pull(r)
+	case "POST " + opRound:
+		return s.sendRound(w, r, name)
+	case "POST " + opStandbyBase, "POST " + opStandbyStore, "POST " + opStandbyInstall, "POST " + opStandbyRemove:
+		return s.serveStandby(w, r, name, operation)
 	}
 	return errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf("volumes have no operation %s %.80q", r.Method, operation))
+}
+
+func checkName(name string) error {
+	if !IsVolumeName(name) && !localvolume.IsDirectory(name) {
+		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("%.80q is not the name of a local volume", name))
+	}
+	return nil
+}
+
+// tokensOf returns the parameter tokens, which has at least one entry.
+func tokensOf(r *http.Request) (tokens map[string]string, err error) {
+	if json.Unmarshal([]byte(r.URL.Query().Get("tokens")), &tokens) != nil || len(tokens) == 0 {
+		return nil, dockerapi.Invalid("the parameter tokens is required")
+	}
+	for name := range tokens {
+		err = cmp.Or(err, checkName(name))
+	}
+	return tokens, err
+}
+
+func (s *Server) pull(r *http.Request) error {
+	t := new(swarmv1.Task)
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxHeader))
+	if err := cmp.Or(err, proto.Unmarshal(body, t)); err != nil {
+		return err
+	}
+	if err := s.pullImage(r.Context(), t); err != nil {
+		return errors.New(err.Error()) // without a kind, which would be taken for a missing operation
+	}
+	return nil
+}
+
+func (s *Server) findStorage(ctx context.Context) (*storage, error) {
+	if s.unreadable != "" {
+		return nil, immovableError(s.unreadable)
+	}
+	return s.engine.storage(ctx)
 }
 
 // find returns a volume, which need not exist.
@@ -170,51 +227,29 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, name string) erro
 	return dockerapi.WriteJSON(w, http.StatusOK, usage)
 }
 
-func (s *Server) export(w http.ResponseWriter, r *http.Request, name string) error {
-	ctx := r.Context()
-	v, err := s.findUnused(ctx, name)
-	if err != nil {
-		return err
-	}
-	if !v.exists {
-		return errdefs.ErrConflict.WithMessage("the volume does not exist")
-	}
-	w.Header().Set("Content-Type", "application/octet-stream")
-	w.Header().Set("Trailer", errorTrailer)
-	conn := http.NewResponseController(w)
-	out := writerFunc(func(p []byte) (int, error) {
-		_ = conn.SetWriteDeadline(time.Now().Add(leaderTimeout)) // all connections of managers support it
-		n, err := w.Write(p)
-		if err != nil {
-			return n, err
-		}
-		return n, conn.Flush()
-	})
-	err = json.NewEncoder(out).Encode(header{Labels: v.labels, UserMapping: v.userMapping})
-	if err == nil {
-		err = archive.Write(ctx, out, v.dataDir(), func() error { return s.engine.checkUnused(ctx, name) })
-	}
-	if err != nil {
-		s.log.Warn("export of a volume failed", "volume", name, "err", err)
-		w.Header().Set(errorTrailer, err.Error())
-	}
-	return nil
+// requestBody is the body of a request. Reads fail after the time patience without data, or when ctx is done.
+type requestBody struct {
+	ctx      context.Context
+	body     io.Reader
+	conn     *http.ResponseController
+	patience time.Duration
 }
 
-// requestBody is the body of a request. Reads fail after leaderTimeout without data, or when ctx is done.
-type requestBody struct {
-	ctx  context.Context
-	body io.Reader
-	conn *http.ResponseController
+func newRequestBody(ctx context.Context, w http.ResponseWriter, r *http.Request, patience time.Duration) *requestBody {
+	return &requestBody{ctx, r.Body, http.NewResponseController(w), patience}
 }
 
 func (b *requestBody) Read(p []byte) (int, error) {
-	_ = b.conn.SetReadDeadline(time.Now().Add(leaderTimeout)) // all connections of managers support it
+	_ = b.conn.SetReadDeadline(time.Now().Add(b.patience)) // all connections of managers support it
 	if err := b.ctx.Err(); err != nil {
 		b.interrupt()
 		return 0, err
 	}
-	return b.body.Read(p)
+	n, err := b.body.Read(p)
+	if errors.Is(err, io.EOF) { // a deadline that passes during the work after the body would cancel the request
+		_ = b.conn.SetReadDeadline(time.Time{})
+	}
+	return n, err
 }
 
 // interrupt ends a blocked Read.

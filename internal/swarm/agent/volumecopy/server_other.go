@@ -4,17 +4,14 @@ package volumecopy
 
 import (
 	"context"
-	"log/slog"
 	"net/http"
-
-	"github.com/skep/skep/internal/docker/engine"
 )
 
 // Server answers like a node that knows no copies, which need Linux.
 type Server struct{ http.Handler }
 
 // NewServer returns a Server.
-func NewServer(string, engine.DialFunc, bool, *slog.Logger) (*Server, error) {
+func NewServer(Config) (*Server, error) {
 	return &Server{http.NotFoundHandler()}, nil
 }
 

@@ -1,6 +1,7 @@
 package volumecopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -14,8 +15,9 @@ import (
 	"github.com/skep/skep/internal/lib/wake"
 )
 
-// stagedLifetime is how long staged data is kept if no manager installs or discards it.
-const stagedLifetime = 24 * time.Hour
+// stagedLifetime is how long staged data is kept if no manager installs or discards it. It outlasts the longest
+// interval of a standby, because the indexes of a standby are staged data too.
+const stagedLifetime = 48 * time.Hour
 
 // staging knows which staging directories are needed. All others are garbage, which sweep removes.
 type staging struct {
@@ -71,6 +73,28 @@ func (s *staging) begin(
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// preempt is begin for an operation that ends those before it, and that later ones end through its context.
+func (s *staging) preempt(ctx context.Context, volume, attempt string) (_ context.Context, end func(), err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	release, err := s.begin(ctx, volume, operation{attempt: attempt, cancel: cancel}, func(string) bool { return true })
+	if err != nil {
+		cancel()
+	}
+	return ctx, func() {
+		release()
+		cancel()
+	}, err
+}
+
+// renew returns the directory for a key, which is new if it has none, and lets its lifetime begin again.
+func (s *staging) renew(area, key string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.staged[key] = cmp.Or(s.staged[key], &stagedData{dir: filepath.Join(area, randomid.New())})
+	s.staged[key].since = time.Now()
+	return s.staged[key].dir
 }
 
 func (s *staging) end(volume string, op *operation) {

@@ -33,6 +33,9 @@ func (s *Server) retire(ctx context.Context, name, token string) error {
 
 // lookUp returns the engine's description of a volume, or nil if there is none.
 func (e localEngine) lookUp(ctx context.Context, name string) (*volumetypes.Volume, error) {
+	if localvolume.IsDirectory(name) {
+		return nil, nil
+	}
 	var found volumetypes.Volume
 	err := e.call(ctx, http.MethodGet, "/volumes/"+name, nil, nil, &found)
 	switch {

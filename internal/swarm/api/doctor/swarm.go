@@ -70,8 +70,9 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store) Facts {
 	view, now := s.View(), time.Now()
 	swarm.Services, swarm.RootExpires = servicesOf(view, now), rootExpiry(view)
 	swarm.Unsigned, swarm.ExternalCAs, swarm.Overlaps = unsignedNodes(view, now), externalCAs(view), overlaps(view)
-	swarm.Notes = slices.Concat(dataNotices(view), ambiguousNames(view), mistakenLabels(view))
-	swarm.Findings = volumeFaults(view, d.cfg.Volumes)
+	standbyFaults, standbyNotes := standbyFindings(view, now)
+	swarm.Notes = slices.Concat(standbyNotes, dataNotices(view), ambiguousNames(view), mistakenLabels(view))
+	swarm.Findings = append(volumeFaults(view, d.cfg.Volumes), standbyFaults...)
 	if d.cfg.SwarmFindings != nil {
 		swarm.Findings = append(swarm.Findings, d.cfg.SwarmFindings()...)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -11,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -59,9 +61,40 @@ func volumeFaults(v *store.View, settings localvolume.Settings) (faults []findin
 	return faults
 }
 
+// standbyFindings returns a fault for each stale standby, and for each service that has the label but no data for one.
+// Other problems of standbys are notes.
+func standbyFindings(v *store.View, now time.Time) (faults, notes []finding.Finding) {
+	all, users, protected := volumes.StandbyStatus(v, now), volumes.Users(v), map[*swarmv1.Service]bool{}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		for _, u := range users[name] {
+			protected[u.Service] = true
+		}
+		f := finding.Finding{
+			Check: finding.Volume, Cause: printable("Volume " + name + ": " + all[name].Warning() + "."),
+			Remedy: "Mend the cause; skep tries again by itself. See skep volume ls.",
+		}
+		if all[name].Stale {
+			faults = append(faults, f)
+		} else if all[name].Problem != "" {
+			notes = append(notes, f)
+		}
+	}
+	for s := range v.Services.All() {
+		service := s.GetSpec().GetAnnotations()
+		isUnprotected := skeplabel.StandbyOf(service) > 0 && !protected[s]
+		if isUnprotected && slices.ContainsFunc(slices.Collect(v.Tasks.ByService(s.GetId())), isRunning) {
+			faults = append(faults, finding.Finding{
+				Check: finding.Volume, Cause: "Service " + service.GetName() + " has no standby: it writes to no data with a home.",
+				Remedy: "Give it a named local volume, or remove its label " + skeplabel.Standby + ".",
+			})
+		}
+	}
+	return faults, notes
+}
+
 // homeProblem returns why a volume has no home that tasks can use, or "".
 func homeProblem(v *store.View, r *localvolume.Record) (problem, remedy string) {
-	giveUp := ", or start with an empty one: skep volume give-up " + r.Name + "."
+	giveUp := ", or " + volumes.LastResort(v, "start with an empty one: skep volume give-up "+r.Name, r.Name) + "."
 	switch {
 	case r.State == localvolume.Ambiguous:
 		return "has data on several nodes", "See skep volume ls, and choose a copy: skep volume use " + r.Name + " NODE."

@@ -2,6 +2,9 @@ package doctor_test
 
 import (
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -25,6 +28,27 @@ func withReader(policy string, state localvolume.State, homeID string) func(*swa
 		})
 		record := &localvolume.Record{Name: "data", State: state, Node: localvolume.Node{ID: homeID}}
 		if err := s.store.Update(s.t.Context(), func(tx *store.Tx) error { return volumes.Put(tx, record) }); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+}
+
+// withStandby is like withReader for a service with the label skep.standby. A writer has a standby that is an hour old.
+func withStandby(onlyReads bool) func(*swarm) {
+	return func(s *swarm) {
+		withReader("wait", localvolume.Placed, "id5")(s)
+		err := s.store.Update(s.t.Context(), func(tx *store.Tx) error {
+			service := proto.CloneOf(tx.Services.Get("s"))
+			service.Spec.Annotations.Labels["skep.standby"] = "5m"
+			service.Spec.Task.GetContainer().Mounts[0].Readonly = onlyReads
+			if err := tx.Update(service); err != nil || onlyReads {
+				return err
+			}
+			return volumes.PutStandby(tx, &localvolume.Standby{
+				ID: "a", Node: localvolume.Node{ID: "id4"}, Tokens: map[string]string{"data": "t"}, Time: time.Now().Add(-time.Hour),
+			})
+		})
+		if err != nil {
 			s.t.Fatal(err)
 		}
 	}
@@ -57,6 +81,8 @@ func TestExamine_checksTheDataOfRunningServices(t *testing.T) {
 		{name: "removed", cause: withReader("wait", localvolume.Placed, "id9"), faults: []string{"volume: was removed"}},
 		{name: "missing", cause: withReader("wait", localvolume.Missing, "id5"), faults: []string{"volume: vanished"}},
 		{name: "ambiguous", cause: withReader("wait", localvolume.Ambiguous, ""), faults: []string{"volume: several"}},
+		{name: "stale standby", cause: withStandby(false), faults: []string{"volume: the standby on n4 is stale"}},
+		{name: "standby of nothing", cause: withStandby(true), faults: []string{"volume: web has no standby"}},
 		{name: "apart", cause: withVolumesApart, faults: []string{"volume: a is on id4, and b is on id5"}},
 		{name: "notices", cause: func(s *swarm) {
 			s.addWeb(swarmv1.UpdateStatus_UNKNOWN, &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING, Err: notice})

@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/api/userapi"
 	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // Config configures a Proxy.
@@ -159,10 +160,9 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 	switch {
 	case swarmapi.Owns(path):
 		return func(w http.ResponseWriter, r *http.Request) error {
-				p.routes.ServeHTTP(w, r)
-				return nil
-			}, strings.HasSuffix(path, "/logs") || path == swarmapi.WatchPath || method == http.MethodPut ||
-				strings.HasPrefix(path, drain.Path)
+			p.routes.ServeHTTP(w, r)
+			return nil
+		}, isLasting(method, path)
 	case path == "/_ping" && (method == http.MethodGet || method == http.MethodHead):
 		return p.ping, false
 	case method == http.MethodGet && path == "/version":
@@ -192,6 +192,16 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 	default:
 		return p.forward, true
 	}
+}
+
+// isLasting reports whether a request of the swarm's API may take any time.
+func isLasting(method, path string) bool {
+	for _, suffix := range []string{"/logs", volumestatus.ExportSuffix, volumestatus.FailoverSuffix} {
+		if strings.HasSuffix(path, suffix) {
+			return true
+		}
+	}
+	return path == swarmapi.WatchPath || method == http.MethodPut || strings.HasPrefix(path, drain.Path)
 }
 
 // serveSelf answers with the client's own role and grant.

@@ -38,7 +38,7 @@ func (s *Router) withVolumes(h func(volumeCall) (any, error)) dockerapi.Handler 
 		result, err := h(volumeCall{r.WithContext(ctx), leader, name})
 		switch {
 		case err != nil:
-			return volumeError(err)
+			return VolumeError(err)
 		case result == nil:
 			w.WriteHeader(http.StatusNoContent)
 			return nil
@@ -47,8 +47,8 @@ func (s *Router) withVolumes(h func(volumeCall) (any, error)) dockerapi.Handler 
 	}
 }
 
-// volumeError converts a status of the leader into an error of the same kind, without gRPC's prefix.
-func volumeError(err error) error {
+// VolumeError converts a status of the leader into an error of the same kind, without gRPC's prefix.
+func VolumeError(err error) error {
 	refusal := status.Convert(err)
 	switch message := refusal.Message(); refusal.Code() {
 	case codes.InvalidArgument:
@@ -61,7 +61,7 @@ func volumeError(err error) error {
 		return errdefs.ErrUnavailable.WithMessage(message)
 	case codes.Unimplemented:
 		return errdefs.ErrNotImplemented.WithMessage(
-			"the swarm's leader does not keep track of volumes: all managers need skep 0.2.0 or later")
+			"the swarm's leader does not keep track of volumes: all managers need skep 0.2.0 or later, and 0.3.0 for standbys")
 	}
 	return err
 }

@@ -82,7 +82,7 @@ func New(n *node.Node, cfg Config) (*Engine, error) {
 	}
 	e := &Engine{cfg: cfg, node: n, ready: make(chan struct{})}
 	inventories := newInventories(func(address string) *engine.Engine { return e.cluster.EngineAt(address) })
-	e.volumes = &volumes{inventories: inventories, directory: &e.engines, dial: e.dialDaemon}
+	e.volumes = &volumes{inventories: inventories, directory: &e.engines, dial: e.dialDaemon, copyImage: e.CopyImage}
 	e.state = swarmstate.New(n, e.volumes)
 	e.cluster, err = multiengine.New(multiengine.Config{
 		Policy: policy, Logger: cfg.Logger, NodeAttributes: e.engines.attributes, Swarm: e.state, Dial: e.dial,

@@ -14,6 +14,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
@@ -34,7 +35,8 @@ type volumes struct {
 	*inventories
 	directory *directory
 	// dial connects to the API that a node with skep offers to managers.
-	dial func(ctx context.Context, node string) (net.Conn, error)
+	dial      func(ctx context.Context, node string) (net.Conn, error)
+	copyImage func(ctx context.Context, node, image string, ids []string) (*skepv1.BringResponse, error)
 }
 
 // engineOf returns the engine of a node, or an error if it does not answer.
@@ -263,16 +265,21 @@ func (v *volumes) reportedSize(ctx context.Context, node, volume string) (exists
 }
 
 // Copy implements localvolume.Engines.
-func (v *volumes) Copy(ctx context.Context, volume, from, to, attempt string, progress func(copied int64)) error {
+func (v *volumes) Copy(ctx context.Context, volume, from, to string, pass localvolume.Pass, progress func(int64)) error {
 	return v.whileAnswering(ctx, from, to, func(ctx context.Context) error {
-		return volumecopy.Copy(ctx, volume, v.serverOf(from), v.serverOf(to), attempt, progress)
+		return volumecopy.Copy(ctx, volume, v.serverOf(from), v.serverOf(to), pass, progress)
 	})
 }
 
 // Install implements localvolume.Engines.
 func (v *volumes) Install(ctx context.Context, node, volume, attempt string) error {
+	return v.change(ctx, node, func(ctx context.Context, n volumecopy.Node) error { return n.Install(ctx, volume, attempt) })
+}
+
+// change makes a request that may create volumes on a node.
+func (v *volumes) change(ctx context.Context, node string, request func(context.Context, volumecopy.Node) error) error {
 	return v.whileAnswering(ctx, "", node, func(ctx context.Context) error {
-		if err := v.serverOf(node).Install(ctx, volume, attempt); err != nil {
+		if err := request(ctx, v.serverOf(node)); err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
@@ -291,14 +298,7 @@ func (v *volumes) Discard(ctx context.Context, node, volume, attempt string) err
 	})
 }
 
-// SendFiles implements volumefiles.Engines.
-func (e *Engine) SendFiles(ctx context.Context, node string, files volumecopy.Files) (kept []string, err error) {
-	err = e.volumes.whileAnswering(ctx, node, "", func(ctx context.Context) (err error) {
-		kept, err = e.volumes.serverOf(node).SendFiles(ctx, files)
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("cannot send files to volume %s on node %s: %w", files.Volume, e.volumes.nameOf(node), err)
-	}
-	return kept, nil
+// OnNode implements volumefiles.Engines.
+func (e *Engine) OnNode(ctx context.Context, node string, request func(context.Context, volumecopy.Node) error) error {
+	return e.volumes.change(ctx, node, request)
 }

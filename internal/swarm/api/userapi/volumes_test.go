@@ -2,6 +2,7 @@ package userapi_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -39,4 +40,28 @@ func TestFiles_goOnlyToVolumesThatADeployerMayMount(t *testing.T) {
 	m.refused(deployer(), "PUT /skep/volumes/shop_disk/files?stack=shop", "", 403, "options")
 	m.refused(viewer(), "PUT /skep/volumes/shop_src/files?stack=shop", "", 403, "deployer")
 	m.refused(deployer(), "POST /skep/paths", "[]", 403, "admin")
+}
+
+func TestBackups_areOnlyOfVolumesThatADeployerMayMount(t *testing.T) {
+	m := newManager(t)
+	m.volumes = []scope.Volume{{Name: "shop_disk", Options: map[string]string{"device": "/srv"}}}
+	err := m.node.Store.Update(t.Context(), func(tx *store.Tx) (err error) {
+		for _, name := range []string{"shop_data", "shop_shared", "bank_data"} {
+			err = errors.Join(err, volumes.Put(tx, &localvolume.Record{Name: name, State: localvolume.Placed, Token: "t"}))
+		}
+		tokens := map[string]string{"shop_shared": "t", "bank_data": "t"}
+		return errors.Join(err, volumes.PutStandby(tx, &localvolume.Standby{ID: "s", Tokens: tokens, Time: time.Now()}))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, route := range []string{"POST /skep/volumes/%s/export", "PUT /skep/volumes/%s/import", "POST /skep/volumes/%s/failover"} {
+		m.refused(deployer(), fmt.Sprintf(route, "shop_data"), "", 404, "") // allowed; nothing serves it here
+		m.refused(viewer(), fmt.Sprintf(route, "shop_data"), "", 403, "deployer")
+		for _, name := range []string{"bank_data", "shop_disk", "/srv/shop_data", "shop_data/../bank_data"} {
+			m.refused(deployer(), fmt.Sprintf(route, name), "", 403, "")
+		}
+	}
+	m.refused(deployer(), "POST /skep/volumes/shop_data/export?with=bank_data", "", 403, "bank_data")
+	m.refused(deployer(), "POST /skep/volumes/shop_shared/failover", "", 403, "outside your stacks")
 }

@@ -19,31 +19,45 @@ import (
 )
 
 func (s Router) putFiles(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+	return serveUpload(w, r, vars["name"], func(ctx context.Context, files volumecopy.Files) (any, error) {
+		if !volumecopy.IsVolumeName(files.Volume) || files.Stack == "" {
+			return nil, dockerapi.Invalid("the name of a local volume and the parameter stack are required")
+		}
+		to, fill, err := s.destination(ctx, files.Volume, r.URL.Query().Get("node"))
+		if err != nil {
+			return nil, err
+		}
+		files.Fill = fill
+		result := volumestatus.FilesResponse{Node: to, Filled: fill}
+		err = s.Engines.OnNode(ctx, to.ID, func(ctx context.Context, n volumecopy.Node) (err error) {
+			result.Kept, err = n.SendFiles(ctx, files)
+			return err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("cannot send files to volume %s on node %s: %w", files.Volume, to, err)
+		}
+		return result, s.recordHome(ctx, files.Volume, to.ID)
+	})
+}
+
+// serveUpload passes the archive in a request to send, and responds with its result.
+func serveUpload(
+	w http.ResponseWriter, r *http.Request, volume string, send func(context.Context, volumecopy.Files) (any, error),
+) error {
 	w.Header().Set("Connection", "close") // or the server would wait for more of the body before it refuses
-	files := volumecopy.Files{Volume: vars["name"], Stack: r.URL.Query().Get("stack"), Archive: r.Body}
-	if !volumecopy.IsVolumeName(files.Volume) || files.Stack == "" {
-		return dockerapi.Invalid("the name of a local volume and the parameter stack are required")
-	}
-	to, fill, err := s.destination(r.Context(), files.Volume, r.URL.Query().Get("node"))
-	if err != nil {
-		return err
-	}
-	files.Fill = fill
+	files := volumecopy.Files{Volume: volume, Stack: r.URL.Query().Get("stack"), Archive: r.Body}
 	files.Interrupt = func() { _ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) }
 	r = r.WithContext(context.WithoutCancel(r.Context())) // Interrupt cancels it, though the client still waits
-	kept, err := s.Engines.SendFiles(r.Context(), to.ID, files)
-	if err == nil {
-		err = s.recordHome(r.Context(), files.Volume, to.ID)
-	}
+	result, err := send(r.Context(), files)
 	if err != nil {
 		dockerapi.WriteError(w, r, err)
 		return nil
 	}
-	return dockerapi.WriteJSON(w, http.StatusOK, volumestatus.FilesResponse{Node: to, Filled: fill, Kept: kept})
+	return dockerapi.WriteJSON(w, http.StatusOK, result)
 }
 
 func refuse(volume, format string, args ...any) error {
-	return errdefs.ErrConflict.WithMessage("cannot send files to volume " + volume + ": " + fmt.Sprintf(format, args...))
+	return errdefs.ErrConflict.WithMessage("cannot use volume " + volume + ": " + fmt.Sprintf(format, args...))
 }
 
 // settledRecord returns the record of a volume, or an error unless that is placed, new or given up.
@@ -126,6 +140,12 @@ func (s Router) recordHome(ctx context.Context, name, nodeID string) error {
 	if r.Node.ID != "" {
 		return refuse(name, "%s has become its home meanwhile; see skep volume ls, and try again", r.Node)
 	}
+	return s.use(ctx, name, nodeID)
+}
+
+func (s Router) use(ctx context.Context, name, nodeID string) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
 	leader, err := s.Node.Volumes(ctx)
 	if err == nil {
 		_, err = leader.Use(ctx, &skepv1.UseVolumeRequest{Volume: name, Node: nodeID})

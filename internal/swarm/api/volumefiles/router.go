@@ -1,5 +1,6 @@
 // Package volumefiles has the routes with which skep deploy looks for paths on the nodes, and sends the files of a
-// project to a volume. The manager that gets a request talks to the nodes itself. Its caller checks access.
+// project to a volume. It also has exports, imports and failovers. The manager that gets a request talks to the nodes
+// itself. Its caller checks access.
 package volumefiles
 
 import (
@@ -37,7 +38,8 @@ type Node interface {
 type Engines interface {
 	Ready(context.Context)
 	Volumes() localvolume.Engines
-	SendFiles(ctx context.Context, nodeID string, files volumecopy.Files) (kept []string, err error)
+	// OnNode makes a request that ends if the node stops answering.
+	OnNode(ctx context.Context, nodeID string, request func(context.Context, volumecopy.Node) error) error
 }
 
 // Routes implements dockerapi.Router.
@@ -45,6 +47,9 @@ func (s Router) Routes() []dockerapi.Route {
 	return []dockerapi.Route{
 		{Method: http.MethodPost, Path: volumestatus.FindPath, Handler: s.findPaths},
 		{Method: http.MethodPut, Path: volumestatus.Path + "/{name}" + volumestatus.FilesSuffix, Handler: s.putFiles},
+		{Method: http.MethodPost, Path: volumestatus.Path + "/{name:.*}" + volumestatus.ExportSuffix, Handler: s.export},
+		{Method: http.MethodPut, Path: volumestatus.Path + "/{name:.*}" + volumestatus.ImportSuffix, Handler: s.importTar},
+		{Method: http.MethodPost, Path: volumestatus.Path + "/{name:.*}" + volumestatus.FailoverSuffix, Handler: s.failOver},
 	}
 }
 

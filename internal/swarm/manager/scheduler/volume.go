@@ -161,6 +161,7 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 	service := t.GetServiceAnnotations().GetName()
 	move := "move the data: " + moveCommand(record, "NODE")
 	leave := "start without the data: skep volume give-up " + strings.Join(site.Volumes, " ")
+	leave = volumes.LastResort(view, leave, site.Volumes...)
 	separate := record.SeparateCopy(service)
 	if separate != nil {
 		home = separate.Node

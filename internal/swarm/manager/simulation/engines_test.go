@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
@@ -21,6 +22,8 @@ const (
 // more: its cache lags, and a request takes effect even if its caller has given up.
 type volumeEngines struct {
 	*storage
+	localvolume.Standbys // nil: no simulated service has the label
+
 	manager string
 
 	// Guarded by the storage's mu.
@@ -206,15 +209,22 @@ func (e *volumeEngines) Usage(ctx context.Context, node, volume string, _ int64)
 	})
 }
 
-func (e *volumeEngines) Copy(ctx context.Context, volume, from, to, attempt string, progress func(int64)) error {
-	staged := &stagedCopy{attempt: attempt}
+func (e *volumeEngines) ProvideImage(ctx context.Context, node string, _ *swarmv1.Service) error {
+	_, err := call(ctx, e, node, 0, func(*disk) (bool, error) { return true, nil })
+	return err
+}
+
+func (e *volumeEngines) Copy(
+	ctx context.Context, volume, from, to string, pass localvolume.Pass, progress func(int64),
+) error {
+	staged := &stagedCopy{attempt: pass.Attempt}
 	checkSource := func() error {
 		switch {
 		case !e.reaches(from):
 			return errNoAnswer(from)
 		case !e.disks[from].has(volume):
 			return fmt.Errorf("node %s has no volume %s", from, volume)
-		case e.disks[from].inUse(volume):
+		case e.disks[from].inUse(volume) && !pass.Live:
 			return errInUse(from, volume)
 		}
 		return nil
@@ -233,11 +243,11 @@ func (e *volumeEngines) Copy(ctx context.Context, volume, from, to, attempt stri
 			return nil, &localvolume.TargetError{Err: fmt.Errorf("node %s has lost the copy", to)}
 		case d.full:
 			return nil, &localvolume.TargetError{Err: fmt.Errorf("the disk of node %s is full", to)}
-		case e.disks[from].volumes[volume].data != staged.data:
+		case e.disks[from].volumes[volume].data != staged.data && !pass.Live:
 			return nil, fmt.Errorf("volume %s on %s has changed during the copy", volume, from)
 		}
 		err := checkSource()
-		staged.complete = err == nil
+		staged.complete = err == nil && !pass.Live
 		return nil, err
 	})
 	return err

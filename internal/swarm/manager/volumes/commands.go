@@ -23,7 +23,7 @@ func GiveUp(tx *store.Tx, volume string, now time.Time) error {
 	case r.State == localvolume.New && !r.Unverified, r.State == localvolume.Shared:
 		return unmet("volume %s has no data on a node that could be given up (it is %s)", volume, r.State)
 	}
-	if err := checkIdle(tx.View, r, ""); err != nil {
+	if err := CheckIdle(tx.View, r, ""); err != nil {
 		return err
 	}
 	r.GiveUp(now)
@@ -37,11 +37,12 @@ func Use(tx *store.Tx, volume, nodeID string, found localvolume.Facts, now time.
 		return errdefs.ErrNotFound.WithMessage("node " + nodeID + " not found")
 	}
 	r := cmp.Or(Get(tx.View, volume), &localvolume.Record{Name: volume})
-	if r.State == localvolume.Placed && r.Node.ID == nodeID && (!found.Exists || r.Matches(found)) {
+	isHome := r.State == localvolume.Placed && r.Node.ID == nodeID && r.Move == nil
+	if isHome && (!found.Exists || r.Matches(found)) {
 		r.Unverified, r.Silent, r.Writer = false, nil, ""
 		return Put(tx, r)
 	}
-	if err := checkIdle(tx.View, r, nodeID); err != nil {
+	if err := CheckIdle(tx.View, r, nodeID); err != nil {
 		return err
 	}
 	hasRejoined := HasRejoined(tx.View, r.Node) && r.Node.Hostname == n.GetDescription().GetHostname()
@@ -58,9 +59,9 @@ func Use(tx *store.Tx, volume, nodeID string, found localvolume.Facts, now time.
 	return Put(tx, r)
 }
 
-// checkIdle returns an error if a volume is being moved, or if a task writes to a copy that may be current and is not
+// CheckIdle returns an error if a volume is being moved, or if a task writes to a copy that may be current and is not
 // on the chosen node.
-func checkIdle(v *store.View, r *localvolume.Record, chosen string) error {
+func CheckIdle(v *store.View, r *localvolume.Record, chosen string) error {
 	if r.Move != nil {
 		return unmet("volume %s is being moved to %s; wait, or run skep volume move --cancel %[1]s", r.Name, r.Move.To)
 	}
@@ -94,6 +95,11 @@ func Removed(tx *store.Tx, volume string, nodeIDs []string, everywhere bool) (en
 	r.Copies = slices.DeleteFunc(r.Copies, func(c localvolume.Copy) bool {
 		return slices.Contains(nodeIDs, c.Node.ID) || (everywhere && tx.Nodes.Get(c.Node.ID) == nil)
 	})
+	if r.State == localvolume.Placed && slices.Contains(nodeIDs, r.Node.ID) {
+		if err := retokenStandbys(tx, r, ""); err != nil {
+			return false, err
+		}
+	}
 	isLost := r.State == localvolume.Missing || (r.State == localvolume.Placed && tx.Nodes.Get(r.Node.ID) == nil)
 	if slices.Contains(nodeIDs, r.Node.ID) || (everywhere && isLost) {
 		r.Unplace()

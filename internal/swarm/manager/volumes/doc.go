@@ -8,6 +8,8 @@
 //	linked.go    data that belongs on one node
 //	waiting.go   the tasks that wait for their data
 //	move.go      starting and ending moves
+//	standby.go   the records of standbys, and failovers
+//	protection.go  which standbys there should be
 //	commands.go  the other commands of users
 //	machine.go   nodes on one host, during a takeover
 package volumes

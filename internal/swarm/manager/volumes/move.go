@@ -60,8 +60,8 @@ func StartMove(tx *store.Tx, req MoveRequest) (id string, names []string, err er
 // Group is a set of volumes on one node that must move together, because replicas write to several of them.
 type Group struct {
 	Records []*localvolume.Record
-	// writers are the services with a replica that writes to one of the volumes at its home.
-	writers []*swarmv1.Service
+	// Writers are the services with a replica that writes to one of the volumes at its home.
+	Writers []*swarmv1.Service
 	// replicas are those of their tasks that mount the volumes and should run.
 	replicas []*swarmv1.Task
 }
@@ -76,9 +76,8 @@ func NewGroup(v *store.View, users map[string][]*User, volume string) (*Group, e
 	if first.State != localvolume.Placed {
 		return nil, unmet("volume %s has no current copy to move (it is %s); see skep volume ls", volume, first.State)
 	}
-	g := &Group{Records: []*localvolume.Record{first}}
-	for i := 0; i < len(g.Records); i++ {
-		r := g.Records[i]
+	g := GroupOf(v, users, first)
+	for _, r := range g.Records {
 		if r.Move != nil {
 			return nil, unmet("volume %s is being moved to %s already", r.Name, r.Move.To)
 		}
@@ -92,13 +91,21 @@ func NewGroup(v *store.View, users map[string][]*User, volume string) (*Group, e
 		if r.Unverified {
 			return nil, unmet("another node may have newer data of volume %s; if not: skep volume use %[1]s %s", r.Name, r.Node)
 		}
-		for _, u := range users[r.Name] {
-			if u.Mount.NeedsHome && r.SeparateCopy(u.Name()) == nil {
+	}
+	return g, checkEnd(v.Nodes.Get(first.Node.ID), first.Node)
+}
+
+// GroupOf is like NewGroup, but checks nothing.
+func GroupOf(v *store.View, users map[string][]*User, first *localvolume.Record) *Group {
+	g := &Group{Records: []*localvolume.Record{first}}
+	for i := 0; i < len(g.Records); i++ {
+		for _, u := range users[g.Records[i].Name] {
+			if u.Mount.NeedsHome && g.Records[i].SeparateCopy(u.Name()) == nil {
 				g.addUser(v, u)
 			}
 		}
 	}
-	return g, checkEnd(v.Nodes.Get(first.Node.ID), first.Node)
+	return g
 }
 
 // addUser adds a writer, and the other volumes that its replicas have on the group's node. Data of another service
@@ -119,8 +126,8 @@ func (g *Group) addUser(v *store.View, u *User) {
 			g.replicas = append(g.replicas, t)
 		}
 	}
-	if u.Mount.Writes {
-		g.writers = append(g.writers, u.Service)
+	if u.Mount.Writes && !slices.Contains(g.Writers, u.Service) {
+		g.Writers = append(g.Writers, u.Service)
 	}
 	for _, m := range mounts {
 		known := slices.ContainsFunc(g.Records, func(r *localvolume.Record) bool { return r.Name == m.Name })
@@ -160,7 +167,7 @@ func (g *Group) CheckTarget(n *swarmv1.Node) error {
 			return unmet("service %s uses a volume %s of its own on %s", c.Service, r.Name, target)
 		}
 	}
-	for _, s := range g.writers {
+	for _, s := range g.Writers {
 		if !MeetsConstraints(s.GetSpec().GetTask(), n) {
 			return unmet("node %s does not meet the constraints of service %s; change them first", target, nameOf(s))
 		}
@@ -275,6 +282,9 @@ type Arrival struct {
 // FinishMove makes the target of a move the home. arrivals has an entry for the name of each volume.
 func FinishMove(tx *store.Tx, moveID string, arrivals map[string]Arrival, now time.Time) error {
 	for _, r := range Moving(tx.View, moveID) {
+		if err := retokenStandbys(tx, r, arrivals[r.Name].Token); err != nil {
+			return err
+		}
 		r.LastMove = resultOf(r, now)
 		r.AddCopy(localvolume.Copy{
 			Node: r.Node, Origin: localvolume.Moved, Since: now, Token: r.Token, LastChange: arrivals[r.Name].LastChange,

@@ -165,8 +165,8 @@ func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, s
 			"skep volume use %s NODE, or start with an empty one: skep volume give-up %[2]s", nodeList(r.Silent), r.Name)
 	case r.State == localvolume.Missing:
 		s.wait(r, "which has vanished from %s, or is no longer the same copy; mount its disk, "+
-			"or find the current data (see skep volume ls) and run skep volume use %s NODE, "+
-			"or start with an empty one: skep volume give-up %[2]s", r.Node, r.Name)
+			"or find the current data (see skep volume ls) and run skep volume use %s NODE, or %s",
+			r.Node, r.Name, LastResort(v, "start with an empty one: skep volume give-up "+r.Name, r.Name))
 	case r.Unverified, r.State == localvolume.GivenUp && !r.Surveyed:
 		s.Unknown = true
 	case r.State == localvolume.Placed && m.Writes && r.Writer != "":

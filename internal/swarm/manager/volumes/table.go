@@ -47,18 +47,23 @@ func Unchanged(a, b *store.View, name string) bool { return resourceOf(a, name) 
 
 // Put creates or replaces a record. It skips an equal one, but each give-up must outdate the nodes' answers.
 func Put(tx *store.Tx, r *localvolume.Record) error {
-	payload := &anypb.Any{TypeUrl: payloadType, Value: r.Encode()}
-	if old := resourceOf(tx.View, r.Name); old != nil {
-		if r.State != localvolume.GivenUp && bytes.Equal(old.GetPayload().GetValue(), payload.GetValue()) {
-			return nil
-		}
-		resource := store.Copy(old)
-		resource.Payload = payload
-		return tx.Update(resource)
+	payload := r.Encode()
+	if r.State != localvolume.GivenUp && bytes.Equal(resourceOf(tx.View, r.Name).GetPayload().GetValue(), payload) {
+		return nil
 	}
 	kind := localvolume.Kind
 	if localvolume.IsDirectory(r.Name) {
 		kind = localvolume.DirectoryKind
+	}
+	return putResource(tx, kind, localvolume.ResourceName(r.Name), payload)
+}
+
+func putResource(tx *store.Tx, kind, name string, value []byte) error {
+	payload := &anypb.Any{TypeUrl: payloadType, Value: value}
+	if old := tx.Resources.ByName(name); old != nil {
+		resource := store.Copy(old)
+		resource.Payload = payload
+		return tx.Update(resource)
 	}
 	if tx.Extensions.ByName(kind) == nil {
 		extension := &swarmv1.Extension{Id: randomid.New(), Annotations: &swarmv1.Annotations{Name: kind}}
@@ -66,8 +71,8 @@ func Put(tx *store.Tx, r *localvolume.Record) error {
 			return err
 		}
 	}
-	name := &swarmv1.Annotations{Name: localvolume.ResourceName(r.Name)}
-	return tx.Create(&swarmv1.Resource{Id: randomid.New(), Annotations: name, Kind: kind, Payload: payload})
+	annotations := &swarmv1.Annotations{Name: name}
+	return tx.Create(&swarmv1.Resource{Id: randomid.New(), Annotations: annotations, Kind: kind, Payload: payload})
 }
 
 // Delete removes the record of a volume, if there is one.

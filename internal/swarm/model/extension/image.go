@@ -83,3 +83,12 @@ func LoginRefusedError(err error, service string) error {
 		"--with-registry-auth %s, or deploy with that flag, or give skep daemon a credential helper with "+
 		"--registry-config", err, service)
 }
+
+// ImageToCopy returns the name and the IDs by which managers find the image of a container on other nodes.
+func ImageToCopy(spec *swarmv1.ContainerSpec) (name string, ids []string) {
+	resolved := ResolvedImage(spec)
+	if resolved != nil && len(resolved.GetIds()) == 0 {
+		return NameWithDigest(resolved), nil
+	}
+	return spec.GetImage(), resolved.GetIds()
+}

@@ -3,6 +3,8 @@ package localvolume
 import (
 	"context"
 	"errors"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
 // Engines is a manager's access to the volumes of all nodes. Nodes are given by ID. All methods are safe
@@ -15,6 +17,7 @@ import (
 // Errors are sentences for users that name the node. Errors that another target might not cause are a
 // [*TargetError].
 type Engines interface {
+	Standbys
 	// Inventories returns the last known volumes of each node with an engine that managers may read, also
 	// of nodes that are down. It does not block. The result must not be modified.
 	Inventories() map[string]Inventory
@@ -29,16 +32,38 @@ type Engines interface {
 	IsEmpty(ctx context.Context, node, volume string) (bool, error)
 	// Usage measures a volume. It may stop counting once the size exceeds limit; zero is no limit.
 	Usage(ctx context.Context, node, volume string, limit int64) (Usage, error)
-	// Copy copies a volume to the staging area of another node, verifies it, and syncs it to disk. It fails
-	// if a container uses the source, or if the source changes meanwhile. progress is called with the bytes
+	// ProvideImage gets the image of a service to a node, from its registry or from another node.
+	ProvideImage(ctx context.Context, node string, s *swarmv1.Service) error
+	// Copy copies a volume to the staging area of another node, verifies it, and syncs it to disk. A pass that is not
+	// live fails if a container uses the source, or if the source changes meanwhile. progress is called with the bytes
 	// copied so far.
-	Copy(ctx context.Context, volume, from, to, attempt string, progress func(copied int64)) error
+	Copy(ctx context.Context, volume, from, to string, pass Pass, progress func(copied int64)) error
 	// Install atomically replaces the contents of a node's volume by the staged data, and creates the volume
 	// if necessary. It fails if a running container uses the volume. The volume loses its token. If Install returns
 	// nil, the data survives a power cut.
 	Install(ctx context.Context, node, volume, attempt string) error
 	// Discard removes the staged data of an attempt, if there is any. The attempt installs nothing afterwards.
 	Discard(ctx context.Context, node, volume, attempt string) error
+}
+
+// Pass is one Copy of an attempt. Nodes before release 0.3.0 know neither Live nor Continues.
+type Pass struct {
+	Attempt string
+	// Live lets containers write meanwhile. Only the data of a pass without it can be installed.
+	Live bool
+	// Continues sends only what has changed since the previous pass.
+	Continues bool
+}
+
+// RepeatLivePass calls pass, which returns the bytes that it has sent, until little is left for the last pass.
+func RepeatLivePass(pass func() (sent int64, err error)) error {
+	const maxPasses, little = 3, 64 << 20
+	for range maxPasses {
+		if sent, err := pass(); err != nil || sent <= little {
+			return err
+		}
+	}
+	return nil
 }
 
 // ErrNoDirectories means that a node cannot look at the directories of its engine's machine.

@@ -149,7 +149,7 @@ type MovePhase string
 
 // The phases of a move, in order.
 const (
-	Checking   MovePhase = "checking" // tasks still run
+	Checking   MovePhase = "checking" // tasks still run, and most data is copied
 	Stopping   MovePhase = "stopping"
 	Copying    MovePhase = "copying"
 	Installing MovePhase = "installing"

@@ -37,6 +37,7 @@ const (
 	ImageNotice  = "skep.image-notice"
 	Task         = "skep.task"
 	VolumePolicy = "skep.volume-policy"
+	Standby      = "skep.standby"
 	SharedData   = "skep.shared-data"
 	Compose      = "skep.compose"
 )
@@ -113,6 +114,10 @@ var table = []Label{
 		"whether a task [waits for the node with its data](../applications/volumes.md#starting-without-the-data), or " +
 			"starts without it. With `wait`, the directories of the machine that the service writes to have a home too",
 		checkBy(ParseVolumePolicy, nil)},
+	{Standby, OnService, "a duration from `1s` to `24h`, such as `5m`",
+		"how often [a copy of each replica's data on another node](../operating/standby.md) is renewed. " +
+			"It implies `skep.volume-policy=wait`",
+		checkBy(parseStandby, checkStandby)},
 	{SharedData, OnService, "`true`, `false`",
 		"all replicas run at [the home of their data](../applications/volumes.md#the-five-rules), not only the first",
 		checkBy(oneOf("true", "false"), nil)},

@@ -80,7 +80,36 @@ func ParseVolumePolicy(text string) (VolumePolicyValue, error) {
 
 // VolumePolicyOf returns the volume policy of a service, or "" for that of the managers.
 func VolumePolicyOf(service *swarmv1.Annotations) VolumePolicyValue {
+	if StandbyOf(service) > 0 {
+		return VolumeWait
+	}
 	return valueOf(service, VolumePolicy, ParseVolumePolicy)
+}
+
+// MaxStandby is the longest interval of a standby.
+const MaxStandby = 24 * time.Hour
+
+// StandbyOf returns the interval at which the standbys of a service are renewed, or zero if it has none.
+func StandbyOf(service *swarmv1.Annotations) time.Duration {
+	return valueOf(service, Standby, parseStandby)
+}
+
+func parseStandby(text string) (time.Duration, error) {
+	d, err := time.ParseDuration(text)
+	if err != nil || d < time.Second || d > MaxStandby {
+		return 0, fmt.Errorf("want a duration from 1s to 24h, such as 5m, not %q", text)
+	}
+	return d, nil
+}
+
+func checkStandby(_ time.Duration, service *swarmv1.ServiceSpec) error {
+	if service.GetGlobal() != nil || service.GetGlobalJob() != nil {
+		return errors.New("the data of a global service has no home, so it can have no standby")
+	}
+	if service.GetAnnotations().GetLabels()[VolumePolicy] == string(VolumeLeave) {
+		return errors.New("a service with " + VolumePolicy + "=leave gives up its data; remove one of the labels")
+	}
+	return nil
 }
 
 // SharesData reports whether all replicas of a service use the data of the first one.

@@ -36,9 +36,16 @@ type Volume struct {
 	Services []string `json:",omitempty"`
 	// Apart has the volumes with another home that a service mounts together with this one.
 	Apart []Apart `json:",omitempty"`
+	// Standby is set if the volume has one, or should.
+	Standby *Standby `json:",omitempty"`
 	// Move is the move in progress, and LastMove the result of the one before.
 	Move     *Move       `json:",omitempty"`
 	LastMove *MoveResult `json:",omitempty"`
+}
+
+// IsLost reports whether the current data has vanished, or its node is down or removed.
+func (v *Volume) IsLost() bool {
+	return v.Current != nil && (v.State == localvolume.Missing || v.Current.Node.Down || v.Current.Node.Removed)
 }
 
 // Apart is a volume that a service mounts, and the name of its home.
@@ -84,6 +91,11 @@ type Move struct {
 	Automatic bool `json:",omitempty"`
 	// Copied and Size are the progress of all volumes of the move, in bytes. Size is an estimate.
 	Copied, Size int64
+}
+
+// IsCopying reports whether Copied and Size describe the present step.
+func (m *Move) IsCopying() bool {
+	return m.Phase == localvolume.Copying || (m.Phase == localvolume.Checking && m.Copied > 0)
 }
 
 // MoveResult is how a move has ended.

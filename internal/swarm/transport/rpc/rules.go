@@ -79,6 +79,7 @@ var rules = map[string]rule{
 	skepv1.Volumes_CancelMove_FullMethodName: {allowed: managers, leader: true},
 	skepv1.Volumes_Use_FullMethodName:        {allowed: managers, leader: true},
 	skepv1.Volumes_GiveUp_FullMethodName:     {allowed: managers, leader: true},
+	skepv1.Volumes_FailOver_FullMethodName:   {allowed: managers, leader: true},
 	skepv1.Volumes_Removed_FullMethodName:    {allowed: managers, leader: true},
 
 	// Any manager answers Check, so that it also works with a leader of an older release.

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/moby/moby/client"
 
@@ -49,6 +50,8 @@ type Config struct {
 	Ingress *ingress.Ingress
 	// Recovery makes the executor repair what boots and lost state leave in the engine; may be nil.
 	Recovery *RecoveryConfig
+	// Disturbed reports whether a freeze may be why a container has failed a health check; may be nil.
+	Disturbed func(containerID string, start, end time.Time) bool
 	// Logger may be nil.
 	Logger *slog.Logger
 }
@@ -95,6 +98,7 @@ type Executor struct {
 	preferLocal   bool // Config.PreferLocal
 	resolve       func(ctx context.Context, t *swarmv1.Task, pulled bool) (*skepv1.ResolveResponse, error)
 	bring         func(context.Context, *swarmv1.Task) (*skepv1.BringResponse, error)
+	disturbed     func(containerID string, start, end time.Time) bool
 	machine       localdata.Machine
 	watch         watch
 	snapshots     snapshots
@@ -140,7 +144,7 @@ func New(cfg Config) (*Executor, error) {
 		ingress:  cfg.Ingress,
 		starts:   newStartLimit(),
 	}
-	e.machine.Dial = eng.connect
+	e.machine.Dial, e.disturbed = eng.connect, cfg.Disturbed
 	e.pulls.pulling = cfg.Pulling
 	if cfg.Recovery != nil {
 		e.recovery = newRecovery(e, *cfg.Recovery)

@@ -67,6 +67,23 @@ func (e *Executor) resolveImage(ctx context.Context, t *swarmv1.Task) (taskImage
 	return e.preferAwaited(ctx, t, image)
 }
 
+// PullImage pulls the image of a task that this node may get later, if the node lacks it. The task has no ID.
+func (e *Executor) PullImage(ctx context.Context, t *swarmv1.Task) error {
+	spec := t.GetSpec().GetContainer()
+	if want := extension.ResolvedImage(spec); want != nil {
+		_, err := e.getResolved(ctx, t, want)
+		return err
+	}
+	if found, err := e.inspectImage(ctx, spec.GetImage()); found != nil || err != nil {
+		return err
+	}
+	name, err := registryName(spec.GetImage())
+	if name == nil {
+		return cmp.Or(err, errors.New("No such image: "+spec.GetImage()))
+	}
+	return e.pulls.getOrStart(t, name, time.Now()).wait(ctx)
+}
+
 // getMissing pulls or copies an assumed image, for which the engine has returned the error missing. It reuses
 // a pull that has ended after since.
 func (e *Executor) getMissing(ctx context.Context, t *swarmv1.Task, since time.Time, missing error) (taskImage, error) {
@@ -311,7 +328,7 @@ func (e *Executor) copyAfterPull(ctx context.Context, t *swarmv1.Task, pullErr e
 }
 
 func (e *Executor) copyFromNode(ctx context.Context, t *swarmv1.Task) (taskImage, error) {
-	if e.bring == nil {
+	if e.bring == nil || t.GetId() == "" {
 		return taskImage{}, status.Error(codes.Unimplemented, "this node gets no images from others")
 	}
 	brought, err := e.bring(ctx, t)

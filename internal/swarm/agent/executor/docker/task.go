@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -226,6 +227,8 @@ func (e *Executor) awaitState(
 				return cmp.Or(err, defect)
 			}
 			again = time.After(unreachablePause)
+		case e.isUnhealthyByFreeze(c):
+			again = time.After(time.Second) // further failures cause no event
 		case !mayBeUnhealthy && c.State.Health != nil && c.State.Health.Status == container.Unhealthy:
 			stopped = true
 			if err := e.stop(ctx, t, c.ID); err == nil {
@@ -244,6 +247,19 @@ func (e *Executor) awaitState(
 			return ctx.Err()
 		}
 	}
+}
+
+// isUnhealthyByFreeze reports whether the engine counts a check that a copy of the container's data has disturbed.
+func (e *Executor) isUnhealthyByFreeze(c *container.InspectResponse) bool {
+	health := c.State.Health
+	if e.disturbed == nil || health == nil || health.Status != container.Unhealthy || !hasHealthcheck(c.Config) {
+		return false
+	}
+	const defaultRetries = 3
+	counted := health.Log[max(0, len(health.Log)-cmp.Or(c.Config.Healthcheck.Retries, defaultRetries)):]
+	return slices.ContainsFunc(counted, func(check *container.HealthcheckResult) bool {
+		return e.disturbed(c.ID, check.Start, check.End)
+	})
 }
 
 // defectOf returns why a task must not go on in its running container, or nil. c may be nil.

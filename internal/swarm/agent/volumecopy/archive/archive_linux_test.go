@@ -43,7 +43,7 @@ func confirmed() error { return nil }
 func archiveOf(t testing.TB, root string) []byte {
 	t.Helper()
 	var stream bytes.Buffer
-	must(t, Write(t.Context(), &stream, root, confirmed))
+	must(t, (&Sender{Root: root}).SendLast(t.Context(), &stream, confirmed))
 	return stream.Bytes()
 }
 
@@ -229,7 +229,7 @@ func (c *changer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestWrite_failsIfTheTreeChanges(t *testing.T) {
+func TestSendLast_failsIfTheTreeChanges(t *testing.T) {
 	changes := map[string]func(dir string) error{
 		"content": func(dir string) error { return os.WriteFile(dir+"/file", []byte("new"), 0o644) },
 		"added":   func(dir string) error { return os.Mkdir(dir+"/new", 0o755) },
@@ -243,7 +243,7 @@ func TestWrite_failsIfTheTreeChanges(t *testing.T) {
 			for _, path := range []string{dir, dir + "/file"} { // the kernel's clock may not have moved since
 				must(t, unix.UtimesNano(path, []unix.Timespec{{Sec: 1}, {Sec: 1}}))
 			}
-			err := Write(t.Context(), &changer{func() { must(t, change(dir)) }}, dir, confirmed)
+			err := (&Sender{Root: dir}).SendLast(t.Context(), &changer{func() { must(t, change(dir)) }}, confirmed)
 			if !errors.Is(err, ErrChanged) {
 				t.Errorf("error %v", err)
 			}
@@ -251,9 +251,9 @@ func TestWrite_failsIfTheTreeChanges(t *testing.T) {
 	}
 }
 
-func TestWrite_leavesTheStreamIncompleteWithoutConfirmation(t *testing.T) {
+func TestSendLast_leavesTheStreamIncompleteWithoutConfirmation(t *testing.T) {
 	var stream bytes.Buffer
-	if err := Write(t.Context(), &stream, t.TempDir(), func() error { return io.ErrClosedPipe }); err == nil {
+	if err := (&Sender{Root: t.TempDir()}).SendLast(t.Context(), &stream, func() error { return io.ErrClosedPipe }); err == nil {
 		t.Error("Write has succeeded")
 	}
 	if err := Extract(t.Context(), &stream, memoryDir(t, ""), 0); !errors.Is(err, ErrInvalid) {

@@ -2,8 +2,10 @@
 // hard links, extended attributes, holes and special files. It does not keep inode flags, which chattr sets.
 //
 // The stream is safe to extract if it comes from an untrusted node. Unlike tar, it has no paths: each entry is one
-// name in the directory that was opened last, and is created only if that name is new. So no entry can reach a file
-// outside the destination, or write through a link.
+// name in the directory that was opened last, and no link is followed. So no entry can reach a file outside the
+// destination.
+//
+// A [Sender] sends a tree in several passes. The first has no 'O', 'U' and 'R' entries, so release 0.2.0 reads it.
 //
 // Nodes of different releases exchange this format, so a change needs a new magic line:
 //
@@ -11,6 +13,9 @@
 //	entry    = 'D' name entry* 'E' metadata               a directory
 //	         | 'N' name link metadata content             any other file
 //	         | 'L' name link                              a hard link to an earlier 'N'
+//	         | 'O' name entry* 'E' metadata               a directory of the previous pass
+//	         | 'U' name link metadata content             the changed pieces of a regular file
+//	         | 'R' name                                   a removal
 //	         | 'K'                                        nothing; shows that the sender is alive
 //	content  = size (length offset byte*)* 0              of a regular file; the rest are holes
 //	         | target | device                            of a symbolic link, or of a special file
@@ -19,5 +24,5 @@
 // Numbers are unsigned varints, strings have their length in front, and times are seconds and nanoseconds. link
 // numbers the files with several names, and is 0 for the others. checksum is the XXH64 of all bytes before it.
 //
-// The files of a [Project] come from clients, as a tar archive.
+// Clients exchange tar archives: exports, imports, and the files of a [Project].
 package archive

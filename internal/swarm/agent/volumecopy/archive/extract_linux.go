@@ -27,9 +27,11 @@ const (
 	writebackSize = 8 << 20
 )
 
-// Extract creates the tree of a stream in dir, which must be empty and writable only for this process. It reads
-// every file and attribute back, compares the checksum, and syncs the file system. It fails with [ErrNoRoom] before
-// less than reserve bytes are free. On error, the caller removes dir.
+// Extract creates the tree of a stream in dir, or changes the tree of the previous pass. dir must be writable only for
+// this process. Extract reads all that it writes back, compares the checksum, and syncs the file system. It fails with
+// [ErrNoRoom] before less than reserve bytes are free. On error, the caller removes dir.
+//
+// If r is a bufio.Reader of at least 32 KiB, it is left at the end of the stream.
 func Extract(ctx context.Context, r io.Reader, dir string, reserve int64) error {
 	top, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -41,19 +43,17 @@ func Extract(ctx context.Context, r io.Reader, dir string, reserve int64) error 
 	if err != nil && !errors.Is(err, unix.ENODATA) && !errors.Is(err, unix.ENOTSUP) {
 		return err
 	}
-	if err := unix.Mkdirat(top, linksName, 0o700); err != nil {
+	if err := ignore(unix.Mkdirat(top, linksName, 0o700), unix.EEXIST); err != nil {
 		return err
 	}
-	x := &extractor{
-		decoder: newDecoder(r), top: top, room: room{fd: top, reserve: reserve},
-		buf: make([]byte, bufferSize), readBack: make([]byte, bufferSize),
-	}
+	x := newExtractor(newDecoder(r), top, reserve)
 	x.bytes(x.buf[:len(magic)])
-	if string(x.buf[:len(magic)]) != magic {
+	format := string(x.buf[:len(magic)])
+	if format != magic && format != changesMagic {
 		x.fail("it has an unknown format")
 		return x.err
 	}
-	if err := x.extractDir(ctx, file{dir: top, name: TreeName}, 0); err != nil {
+	if err := x.extractDir(ctx, file{dir: top, name: TreeName}, format == magic, 0); err != nil {
 		return err
 	}
 	if err := x.finish(); err != nil {
@@ -75,14 +75,26 @@ type extractor struct {
 	buf, readBack []byte
 }
 
-// extractDir creates a directory and its entries. Its attributes come last: entries would change its times, and
+func newExtractor(d *decoder, top int, reserve int64) *extractor {
+	return &extractor{
+		decoder: d, top: top, room: room{fd: top, reserve: reserve},
+		buf: make([]byte, bufferSize), readBack: make([]byte, bufferSize),
+	}
+}
+
+// extractDir creates or changes a directory. Its attributes come last: entries would change its times, and
 // inherit its default ACL.
-func (x *extractor) extractDir(ctx context.Context, dir file, depth int) (err error) {
+func (x *extractor) extractDir(ctx context.Context, dir file, isNew bool, depth int) (err error) {
 	if depth > maxDepth {
 		x.fail("directories are nested more than %d levels deep", maxDepth)
 		return x.err
 	}
-	if err := unix.Mkdirat(dir.dir, dir.name, 0o700); err != nil {
+	if isNew {
+		err = unix.Mkdirat(dir.dir, dir.name, 0o700)
+	} else {
+		err = file{dir.dir, dir.name, notOpen}.clearXattrs(x.buf)
+	}
+	if err != nil {
 		return err
 	}
 	dir.fd, err = openToRead(dir, unix.O_DIRECTORY)
@@ -107,7 +119,7 @@ func (x *extractor) extractDir(ctx context.Context, dir file, depth int) (err er
 		}
 		err := x.extractEntry(ctx, record, f, depth)
 		if errors.Is(err, unix.EEXIST) || errors.Is(err, unix.ENOENT) {
-			x.fail("%.80q is repeated, or is a link to nothing", f.name)
+			x.fail("%.80q is repeated, or refers to a file that is missing", f.name)
 			return x.err
 		}
 		if err != nil {
@@ -127,17 +139,19 @@ func (x *extractor) name() string {
 
 func (x *extractor) extractEntry(ctx context.Context, record uint64, f file, depth int) error {
 	switch record {
-	case recordDir:
-		return x.extractDir(ctx, f, depth+1)
+	case recordDir, recordOpenDir:
+		return x.extractDir(ctx, f, record == recordDir, depth+1)
+	case recordRemove:
+		return os.RemoveAll(f.path())
 	case recordLink:
 		link := x.number(math.MaxUint64)
 		if x.err != nil {
 			return x.err
 		}
 		return unix.Linkat(x.top, linkPath(link), f.dir, f.name, 0)
-	case recordFile:
+	case recordFile, recordUpdate:
 		link := x.number(math.MaxUint64)
-		err := x.extractFile(f)
+		err := x.extractFile(f, record == recordFile)
 		if err != nil || link == 0 {
 			return err
 		}
@@ -149,7 +163,7 @@ func (x *extractor) extractEntry(ctx context.Context, record uint64, f file, dep
 
 func linkPath(number uint64) string { return linksName + "/" + strconv.FormatUint(number, 10) }
 
-func (x *extractor) extractFile(f file) (err error) {
+func (x *extractor) extractFile(f file, isNew bool) (err error) {
 	m := x.metadata()
 	if x.err != nil {
 		return x.err
@@ -157,12 +171,16 @@ func (x *extractor) extractFile(f file) (err error) {
 	kind := kindOf(m.mode)
 	switch kind {
 	case unix.S_IFREG:
-		f.fd, err = unix.Openat(f.dir, f.name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600)
+		if isNew {
+			f.fd, err = unix.Openat(f.dir, f.name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600)
+		} else if err = f.clearXattrs(x.buf); err == nil {
+			f.fd, err = f.openRegular(unix.O_RDWR)
+		}
 		if err != nil {
 			return err
 		}
 		defer unix.Close(f.fd) // the final sync reports errors of writes
-		err = x.extractContent(f.fd)
+		err = x.extractContent(f.fd, isNew)
 	case unix.S_IFLNK:
 		err = unix.Symlinkat(x.text(maxName), f.dir, f.name)
 	case unix.S_IFIFO, unix.S_IFSOCK, unix.S_IFCHR, unix.S_IFBLK:
@@ -179,7 +197,7 @@ func (x *extractor) extractFile(f file) (err error) {
 	return x.setMetadata(f, m, kind)
 }
 
-func (x *extractor) extractContent(fd int) error {
+func (x *extractor) extractContent(fd int, isNew bool) error {
 	size := int64(x.number(math.MaxInt64))
 	var end, writtenBack int64
 	for {
@@ -204,7 +222,7 @@ func (x *extractor) extractContent(fd int) error {
 			writtenBack = end
 		}
 	}
-	if end == size {
+	if isNew && end == size {
 		return nil
 	}
 	return unix.Ftruncate(fd, size)

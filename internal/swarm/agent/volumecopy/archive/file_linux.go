@@ -1,8 +1,11 @@
 package archive
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -71,6 +74,96 @@ func (f file) metadata(st *unix.Stat_t, buf []byte) (*metadata, error) {
 		m.xattrs = append(m.xattrs, xattr{name, string(buf[:size])})
 	}
 	return m, nil
+}
+
+// selinuxLabel is the extended attribute that the machine's policy sets. It cannot be removed.
+const selinuxLabel = "security.selinux"
+
+// clearXattrs removes the extended attributes of f. buf is as for metadata.
+func (f file) clearXattrs(buf []byte) error {
+	m, err := f.metadata(new(unix.Stat_t), buf)
+	for i := 0; err == nil && i < len(m.xattrs); i++ {
+		if name := m.xattrs[i].name; name != selinuxLabel {
+			err = ignore(unix.Lremovexattr(f.path(), name), unix.ENODATA) // XFS lists an ACL under two names
+		}
+	}
+	return err
+}
+
+// openRegular opens a regular file. A container or a stream may have put a device in its place, which must not even be
+// opened. The error is ESTALE then.
+func (f file) openRegular(mode int) (int, error) {
+	fd, err := openToRead(f, unix.O_PATH)
+	if err != nil {
+		return notOpen, err
+	}
+	defer unix.Close(fd) //nolint:errcheck // it was not written to
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil || kindOf(st.Mode) != unix.S_IFREG {
+		return notOpen, unix.ESTALE
+	}
+	return unix.Open("/proc/self/fd/"+strconv.Itoa(fd), mode|unix.O_NONBLOCK|unix.O_NOATIME|unix.O_CLOEXEC, 0)
+}
+
+// openFile is a file with everything that can no longer be read once it has lost its name.
+type openFile struct {
+	file
+	st         unix.Stat_t
+	attributes *metadata
+	names      []string // of a directory, sorted
+	target     string   // of a symbolic link
+}
+
+// open reads a file that had the status listed. buf is as for metadata.
+func open(at file, listed *unix.Stat_t, buf []byte) (_ *openFile, err error) {
+	f := &openFile{file: at, st: *listed}
+	switch kindOf(listed.Mode) {
+	case unix.S_IFDIR:
+		if f.fd, err = openToRead(at, unix.O_DIRECTORY); err == nil {
+			err = errors.Join(f.stat(&f.st), f.readNames(buf))
+		}
+	case unix.S_IFREG:
+		f.fd, err = at.openRegular(unix.O_RDONLY)
+	case unix.S_IFLNK:
+		f.target, err = os.Readlink(at.path())
+	}
+	if err == nil && f.fd != notOpen && listed.Ino != 0 {
+		err = f.checkInode(listed.Ino)
+	}
+	if err == nil {
+		f.attributes, err = f.metadata(&f.st, buf)
+	}
+	if err != nil {
+		f.close()
+	}
+	return f, err
+}
+
+// checkInode returns ESTALE if another file has taken the name of f before it was opened.
+func (f *openFile) checkInode(want uint64) error {
+	var st unix.Stat_t
+	if err := f.stat(&st); err != nil || st.Ino != want {
+		return cmp.Or[error](err, unix.ESTALE)
+	}
+	return nil
+}
+
+func (f *openFile) readNames(buf []byte) error {
+	for {
+		n, err := unix.ReadDirent(f.fd, buf)
+		if err != nil || n == 0 {
+			slices.Sort(f.names)
+			f.names = slices.Compact(f.names) // a file that is created again may be listed twice
+			return err
+		}
+		_, _, f.names = unix.ParseDirent(buf[:n], -1, f.names)
+	}
+}
+
+func (f *openFile) close() {
+	if f.fd != notOpen {
+		_ = unix.Close(f.fd) // it was only read
+	}
 }
 
 func timestampOf(t unix.Timespec) timestamp {

@@ -11,7 +11,11 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-const magic = "skep volume 1\n"
+// magic begins a whole tree, and changesMagic the changes to one. They have the same length.
+const (
+	magic        = "skep volume 1\n"
+	changesMagic = "skep change 1\n"
+)
 
 // The kinds of records.
 const (
@@ -19,6 +23,9 @@ const (
 	recordEndDir    = 'E'
 	recordFile      = 'N'
 	recordLink      = 'L'
+	recordOpenDir   = 'O'
+	recordUpdate    = 'U'
+	recordRemove    = 'R'
 	recordKeepalive = 'K'
 	recordEnd       = 'Z'
 )
@@ -54,14 +61,25 @@ type xattr struct{ name, value string }
 type encoder struct {
 	w       *bufio.Writer
 	sum     *xxhash.Digest
+	flushed byteCount
 	scratch [binary.MaxVarintLen64]byte
 	err     error
 }
 
 func newEncoder(w io.Writer) *encoder {
-	sum := xxhash.New()
-	return &encoder{w: bufio.NewWriterSize(io.MultiWriter(sum, w), bufferSize), sum: sum}
+	e := &encoder{sum: xxhash.New()}
+	e.w = bufio.NewWriterSize(io.MultiWriter(e.sum, &e.flushed, w), bufferSize)
+	return e
 }
+
+type byteCount int64
+
+func (c *byteCount) Write(p []byte) (int, error) {
+	*c += byteCount(len(p))
+	return len(p), nil
+}
+
+func (e *encoder) position() int64 { return int64(e.flushed) + int64(e.w.Buffered()) }
 
 func (e *encoder) bytes(p []byte) {
 	_, e.err = e.w.Write(p) // a bufio.Writer repeats its first error

@@ -93,23 +93,15 @@ func (e *entry) checksum(ctx context.Context) (sum [sha256.Size]byte, err error)
 	return [sha256.Size]byte(hash.Sum(nil)), err
 }
 
-// copyTo reads a regular file. A container may have put a device in its place, which must not even be opened.
+// copyTo reads a regular file.
 func (e *entry) copyTo(ctx context.Context, w io.Writer) error {
-	fd, err := openToRead(e.file, unix.O_PATH)
+	fd, err := e.openRegular(unix.O_RDONLY)
 	if err != nil {
 		return err
 	}
-	defer unix.Close(fd)
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil || kindOf(st.Mode) != unix.S_IFREG {
-		return unix.ESTALE
-	}
-	in, err := os.Open(fmt.Sprint("/proc/self/fd/", fd))
-	if err != nil {
-		return err
-	}
+	in := os.NewFile(uintptr(fd), e.name)
 	defer in.Close()
 	defer context.AfterFunc(ctx, func() { _ = in.Close() })()
-	_, err = io.CopyN(w, in, st.Size)
+	_, err = io.CopyN(w, in, e.st.Size)
 	return err
 }

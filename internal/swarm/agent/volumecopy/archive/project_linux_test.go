@@ -46,14 +46,14 @@ func enterVolume(t *testing.T, entries string) {
 	if os.Getuid() != 0 {
 		t.Skip("this test needs root")
 	}
-	p := Project{Dir: t.TempDir()}
+	p := Project{Destination: Destination{Dir: t.TempDir()}}
 	must(t, p.Stage(t.Context(), bytes.NewReader(tarOf(t, entries))))
 	t.Chdir(filepath.Join(p.Dir, TreeName))
 }
 
 func wantMerge(t *testing.T, entries, want, wantKept string) {
 	t.Helper()
-	p := Project{Dir: t.TempDir(), Volume: ".", OnlySupplied: true}
+	p := Project{Destination: Destination{Dir: t.TempDir(), Volume: "."}, OnlySupplied: true}
 	must(t, p.Stage(t.Context(), bytes.NewReader(tarOf(t, entries))))
 	kept, err := p.Merge(t.Context())
 	must(t, err)
@@ -114,12 +114,12 @@ func TestStage_refusesInvalidArchivesAndLeavesTheReserve(t *testing.T) {
 		invalid = append(invalid, tarOf(t, entries))
 	}
 	for i, data := range invalid {
-		err := Project{Dir: t.TempDir()}.Stage(t.Context(), bytes.NewReader(data))
+		err := Project{Destination: Destination{Dir: t.TempDir()}}.Stage(t.Context(), bytes.NewReader(data))
 		if written, _ := os.ReadDir(outside); err == nil || len(written) > 0 {
 			t.Errorf("archive %d: error %v, outside %v", i, err, written)
 		}
 	}
-	err := Project{Dir: t.TempDir(), Reserve: 1 << 60}.Stage(t.Context(), bytes.NewReader(whole))
+	err := Project{Destination: Destination{Dir: t.TempDir(), Reserve: 1 << 60}}.Stage(t.Context(), bytes.NewReader(whole))
 	if !errors.Is(err, ErrNoRoom) {
 		t.Errorf("without room: %v", err)
 	}

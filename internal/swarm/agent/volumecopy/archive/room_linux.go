@@ -1,7 +1,10 @@
 package archive
 
 import (
+	"bufio"
 	"errors"
+	"io"
+	"os"
 
 	"golang.org/x/sys/unix"
 )
@@ -44,4 +47,47 @@ func (r *room) take(n int64) error {
 	}
 	r.allowed -= n
 	return nil
+}
+
+// Spool is a temporary file. Writes fail with [ErrNoRoom] before its file system is full.
+type Spool struct {
+	file         *os.File
+	room         room
+	size, copied int64
+}
+
+// NewSpool creates a Spool in dir that leaves reserve bytes free.
+func NewSpool(dir string, reserve int64) (*Spool, error) {
+	f, err := os.CreateTemp(dir, "spool")
+	if err != nil {
+		return nil, err
+	}
+	return &Spool{file: f, room: room{fd: int(f.Fd()), reserve: reserve}}, nil
+}
+
+func (s *Spool) Write(p []byte) (int, error) {
+	if err := s.room.take(int64(len(p))); err != nil {
+		return 0, err
+	}
+	s.size += int64(len(p))
+	return s.file.Write(p)
+}
+
+// Reader returns a new reader of all that was written.
+func (s *Spool) Reader() *bufio.Reader {
+	return bufio.NewReaderSize(io.NewSectionReader(s.file, 0, s.size), bufferSize)
+}
+
+// copyUpTo copies the bytes between the end of the previous call and end.
+func (s *Spool) copyUpTo(w io.Writer, end int64) error {
+	_, err := io.Copy(w, io.NewSectionReader(s.file, s.copied, end-s.copied))
+	s.copied = end
+	return err
+}
+
+// Discard removes the file. s may be nil.
+func (s *Spool) Discard() {
+	if s != nil {
+		_, _ = s.file.Close(), os.Remove(s.file.Name()) // or else it is removed with its directory
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -21,7 +22,7 @@ import (
 // List implements skepv1.VolumesServer.
 func (s *Server) List(ctx context.Context, req *skepv1.ListVolumesRequest) (*skepv1.ListVolumesResponse, error) {
 	view := s.store.View()
-	c := &catalog{view: view, users: volumes.Users(view)}
+	c := &catalog{view: view, users: volumes.Users(view), standbys: volumes.StandbyStatus(view, time.Now())}
 	if s.engines != nil {
 		c.inventories = s.engines.Inventories()
 	}
@@ -54,6 +55,7 @@ type catalog struct {
 	view        *store.View
 	users       map[string][]*volumes.User
 	inventories map[string]localvolume.Inventory
+	standbys    map[string]*volumestatus.Standby
 }
 
 // all returns the named volumes that have or had data on a node, sorted by name.
@@ -99,7 +101,7 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 		r = &localvolume.Record{State: volumestatus.Untracked}
 	}
 	v := &volumestatus.Volume{Name: name, State: r.State, Writer: r.Writer, Unverified: r.Unverified}
-	v.Owner, v.Stack, v.Target = r.Owner, r.Stack, r.Target
+	v.Owner, v.Stack, v.Target, v.Standby = r.Owner, r.Stack, r.Target, c.standbys[name]
 	for _, u := range c.users[name] {
 		v.Services = append(v.Services, u.Name())
 	}
@@ -155,12 +157,4 @@ func (c *catalog) servicesByNode(volume string) map[string][]string {
 	return byNode
 }
 
-// node returns the present hostname and state of a recorded node.
-func (c *catalog) node(recorded localvolume.Node) volumestatus.Node {
-	n := c.view.Nodes.Get(recorded.ID)
-	recorded.Hostname = cmp.Or(n.GetDescription().GetHostname(), recorded.Hostname)
-	return volumestatus.Node{
-		ID: recorded.ID, Hostname: recorded.Hostname,
-		Down: n != nil && tasks.NodeDown(n), Removed: n == nil, Rejoined: volumes.HasRejoined(c.view, recorded),
-	}
-}
+func (c *catalog) node(n localvolume.Node) volumestatus.Node { return volumes.DescribeNode(c.view, n) }

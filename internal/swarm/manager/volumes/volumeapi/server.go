@@ -1,15 +1,16 @@
 // Package volumeapi serves the commands of users for local volumes on the leader: the gRPC service
-// skep.v1.Volumes. It changes records only; package volumecontroller carries moves out.
+// skep.v1.Volumes. Package volumecontroller carries its moves out.
 package volumeapi
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"path"
 	"regexp"
-	"slices"
-	"strings"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -31,6 +32,8 @@ type Server struct {
 	store   *store.Store
 	engines localvolume.Engines
 	others  Others
+	// failovers has the IDs of the standbys that are being installed.
+	failovers sync.Map
 }
 
 // Others reports the resources of containers that are not tasks, by node ID. The scheduler has the same source.
@@ -52,7 +55,7 @@ func (s *Server) Move(ctx context.Context, req *skepv1.MoveVolumeRequest) (*skep
 		reserved, _ = s.others.Held()
 	}
 	err := s.store.Update(ctx, func(tx *store.Tx) error {
-		target, err := findNode(tx.View, req.GetNode())
+		target, err := volumes.FindNode(tx.View, req.GetNode())
 		if err != nil {
 			return err
 		}
@@ -106,7 +109,7 @@ func (s *Server) Use(ctx context.Context, req *skepv1.UseVolumeRequest) (*skepv1
 	if !validName.MatchString(req.GetVolume()) && !isPath {
 		return nil, status.Errorf(codes.InvalidArgument, "%.80q is not the name of a volume", req.GetVolume())
 	}
-	n, err := findNode(s.store.View(), req.GetNode())
+	n, err := volumes.FindNode(s.store.View(), req.GetNode())
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -148,6 +151,31 @@ func (s *Server) GiveUp(ctx context.Context, req *skepv1.GiveUpVolumeRequest) (*
 	return &skepv1.GiveUpVolumeResponse{}, toStatus(err)
 }
 
+// FailOver implements skepv1.VolumesServer.
+func (s *Server) FailOver(ctx context.Context, req *skepv1.FailOverRequest) (*skepv1.FailOverResponse, error) {
+	standby, err := volumes.CheckFailover(s.store.View(), req.GetVolume())
+	if err != nil || s.engines == nil {
+		return nil, toStatus(cmp.Or(err, errors.New("the leader has no access to the engines of nodes")))
+	}
+	if _, isRepeated := s.failovers.LoadOrStore(standby.ID, true); isRepeated {
+		return nil, status.Errorf(codes.Aborted, "a failover of volume %s is in progress", req.GetVolume())
+	}
+	defer s.failovers.Delete(standby.ID)
+	standby.Time, err = s.engines.InstallStandby(ctx, standby, false)
+	found := map[string]localvolume.Facts{}
+	for name := range standby.Tokens {
+		if err == nil {
+			found[name], err = s.engines.Inspect(ctx, standby.Node.ID, name)
+		}
+	}
+	if err != nil {
+		return nil, status.Error(codes.Aborted, err.Error())
+	}
+	err = s.store.Update(ctx, func(tx *store.Tx) error { return volumes.FailOver(tx, standby, found, time.Now()) })
+	used, _ := json.Marshal(volumes.DescribeStandby(s.store.View(), standby)) // it cannot fail
+	return &skepv1.FailOverResponse{Standby: used}, toStatus(err)
+}
+
 // Removed implements skepv1.VolumesServer.
 func (s *Server) Removed(ctx context.Context, req *skepv1.VolumeRemovedRequest) (*skepv1.VolumeRemovedResponse, error) {
 	resp := new(skepv1.VolumeRemovedResponse)
@@ -156,34 +184,6 @@ func (s *Server) Removed(ctx context.Context, req *skepv1.VolumeRemovedRequest) 
 		return err
 	})
 	return resp, toStatus(err)
-}
-
-// findNode returns the node with an ID or hostname. IDs come first, because workers choose their hostnames.
-// Of several nodes with one hostname, it returns the only one that is not down.
-func findNode(v *store.View, ref string) (*swarmv1.Node, error) {
-	if ref == "" {
-		return nil, errorf(errdefs.ErrInvalidArgument, "the hostname or ID of a node is required")
-	}
-	if n := v.Nodes.Get(ref); n != nil {
-		return n, nil
-	}
-	named := slices.Collect(v.Nodes.ByHostname(ref))
-	up := slices.DeleteFunc(slices.Clone(named), tasks.NodeDown)
-	switch {
-	case len(named) == 0:
-		return nil, errorf(errdefs.ErrNotFound, "no node has the hostname or ID %s; see docker node ls", ref)
-	case len(named) == 1:
-		return named[0], nil
-	case len(up) == 1:
-		return up[0], nil
-	}
-	const mostShown = 5
-	var ids []string
-	for _, n := range named[:min(len(named), mostShown)] {
-		ids = append(ids, n.GetId())
-	}
-	return nil, errorf(errdefs.ErrInvalidArgument, "%d nodes have the hostname %s; give the ID of one, such as %s",
-		len(named), ref, strings.Join(ids, " or "))
 }
 
 func errorf(kind interface{ WithMessage(string) error }, format string, args ...any) error {

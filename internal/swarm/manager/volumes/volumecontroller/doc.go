@@ -10,9 +10,10 @@
 //	survey.go      finding the home of a volume that has no record, or an outdated one
 //	ask.go         questions to nodes, and when to repeat them
 //	move.go        the steps of a move
+//	move_copy.go   its passes over the data
 //	move_check.go  the reasons why a volume cannot move
 //
-// A move never changes the source, and no task mounts the volume while it lasts. So a move can be undone at
+// A move never changes the source, and no task mounts the volume during its last pass. So a move can be undone at
 // any step, and a new leader simply copies again. The target becomes current in one transaction, after its data
 // is on disk.
 package volumecontroller

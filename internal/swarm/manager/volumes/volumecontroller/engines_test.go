@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/lib/wake"
@@ -25,6 +26,9 @@ type disk struct {
 	writers []string
 	tokens  map[string]string // by volume; nil on a node that keeps none
 	staged  map[string]string // by volume and attempt
+
+	standbys   map[string]map[string]string // contents by ID and volume
+	lacksImage bool
 }
 
 func (d *disk) remove(volume string) {
@@ -49,7 +53,7 @@ func (e *engines) add(node string) {
 	e.disks[node] = &disk{
 		engine: "engine of " + node, free: 1 << 40,
 		volumes: map[string]string{}, shared: map[string]bool{},
-		tokens: map[string]string{}, staged: map[string]string{},
+		tokens: map[string]string{}, staged: map[string]string{}, standbys: map[string]map[string]string{},
 	}
 }
 
@@ -126,13 +130,25 @@ func (e *engines) Usage(_ context.Context, node, volume string, _ int64) (u loca
 	return u, err
 }
 
-func (e *engines) Copy(ctx context.Context, volume, from, to, attempt string, progress func(int64)) error {
+func (e *engines) ProvideImage(_ context.Context, node string, _ *swarmv1.Service) (failure error) {
+	err := e.on(node, func(d *disk) {
+		if d.lacksImage {
+			failure = errors.New("no such image")
+		}
+	})
+	if err := cmp.Or(err, failure); err != nil {
+		return &localvolume.TargetError{Err: err}
+	}
+	return nil
+}
+
+func (e *engines) Copy(ctx context.Context, volume, from, to string, pass localvolume.Pass, progress func(int64)) error {
 	var content string
 	if err := e.on(from, func(d *disk) { content = d.volumes[volume] }); err != nil {
 		return err
 	}
 	progress(1)
-	if err := e.on(to, func(d *disk) { d.staged[volume+attempt] = content }); err != nil {
+	if err := e.on(to, func(d *disk) { d.staged[volume+pass.Attempt] = content }); err != nil {
 		return &localvolume.TargetError{Err: err}
 	}
 	return backoff.Sleep(ctx, copyTime)

@@ -2,6 +2,7 @@ package volumecontroller_test
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/standbycontroller"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumecontroller"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -58,6 +60,7 @@ func (s *swarm) lead() {
 	var running sync.WaitGroup
 	for _, run := range []func(context.Context) error{
 		volumecontroller.New(volumecontroller.Config{Store: s.store, Engines: s.engines, Settings: s.settings}).Run,
+		standbycontroller.Controller{Store: s.store, Engines: s.engines, Logger: slog.New(slog.DiscardHandler)}.Run,
 		scheduler.New(scheduler.Config{Store: s.store, Volumes: s.settings}).Run,
 		orchestrator.New(orchestrator.Config{Store: s.store}).Run,
 	} {

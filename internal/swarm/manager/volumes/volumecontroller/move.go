@@ -9,11 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
-	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -71,11 +68,14 @@ func (c *Controller) superviseMoves(
 // mover carries out one move.
 type mover struct {
 	*Controller
-	move     localvolume.Move
-	from     localvolume.Node
-	records  []*localvolume.Record      // as they were when the mover started
-	attempt  string                     // identifies the staged data; empty before the copy
-	arrivals map[string]volumes.Arrival // by volume
+	move       localvolume.Move
+	from       localvolume.Node
+	records    []*localvolume.Record      // as they were when the mover started
+	attempt    string                     // identifies the staged data; empty before the copy
+	sourceFree int64                      // Usage.Free of the source
+	continues  bool                       // the target has the data of a live pass
+	copied     atomic.Int64               // bytes, in all passes
+	arrivals   map[string]volumes.Arrival // by volume
 }
 
 // errMoveEnded is returned if a move is no longer in the store, because it was canceled or undone.
@@ -107,8 +107,12 @@ func (m *mover) carryOut(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	m.move.Size = size
+	if err := m.prepareTarget(ctx); err != nil {
+		return err
+	}
 	err = m.update(ctx, func(r *localvolume.Record) {
-		r.Move.Phase, r.Move.Size, r.Move.Copied = localvolume.Stopping, size, 0
+		r.Move.Phase, r.Move.Size, r.Move.Copied = localvolume.Stopping, size, m.copied.Load()
 	})
 	if err != nil {
 		return err
@@ -190,56 +194,6 @@ func (m *mover) occupants(view *store.View) []*swarmv1.Task {
 		all = append(all, volumes.Occupants(view, m.move.To.ID, r.Name)...)
 	}
 	return all
-}
-
-// copyAll copies the volumes to the target's staging area, and stores the progress meanwhile.
-func (m *mover) copyAll(ctx context.Context, stopDeadline time.Time) error {
-	if err := m.update(ctx, func(r *localvolume.Record) { r.Move.Phase = localvolume.Copying }); err != nil {
-		return err
-	}
-	m.attempt, m.arrivals = randomid.New(), map[string]volumes.Arrival{}
-	var copied atomic.Int64
-	var reporting sync.WaitGroup
-	defer reporting.Wait()
-	copying, done := context.WithCancel(ctx)
-	defer done()
-	reporting.Go(func() {
-		for backoff.Sleep(copying, progressInterval) == nil {
-			// Progress is only for display. The step after the copy finds out if writes fail.
-			_ = m.update(copying, func(r *localvolume.Record) { r.Move.Copied = copied.Load() })
-		}
-	})
-	for _, r := range m.records {
-		if err := m.checkToken(ctx, r); err != nil {
-			return err
-		}
-		before := copied.Load()
-		if err := m.copyVolume(ctx, r.Name, stopDeadline, func(n int64) { copied.Store(before + n) }); err != nil {
-			return err
-		}
-		// The source may have been replaced meanwhile. A move back compares it with this measurement.
-		usage, err := m.checkSource(ctx, r, 0)
-		if err != nil {
-			return err
-		}
-		m.arrivals[r.Name] = volumes.Arrival{LastChange: usage.LastChange}
-	}
-	return nil
-}
-
-// copyVolume copies one volume. It waits until stopDeadline for the container of an evicted task, which has
-// ended for the managers before it has stopped.
-func (m *mover) copyVolume(ctx context.Context, name string, stopDeadline time.Time, progress func(int64)) error {
-	for {
-		err := m.cfg.Engines.Copy(ctx, name, m.from.ID, m.move.To.ID, m.attempt, progress)
-		inUse := errdefs.IsConflict(err) && !isDueToTarget(err)
-		if !inUse || time.Now().After(stopDeadline) || m.checkContainers(m.from, name) != nil {
-			return err
-		}
-		if err := backoff.Sleep(ctx, recheckInterval); err != nil {
-			return err
-		}
-	}
 }
 
 // install replaces the target's volumes by the staged data.

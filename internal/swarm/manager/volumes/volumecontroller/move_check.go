@@ -27,7 +27,7 @@ func (m *mover) check(ctx context.Context) (size int64, err error) {
 		if err != nil {
 			return 0, err
 		}
-		size, userMapping = size+usage.Bytes, usage.UserMapping
+		size, userMapping, m.sourceFree = size+usage.Bytes, usage.UserMapping, usage.Free
 		if limit > 0 && size > limit {
 			return 0, fmt.Errorf("it has more than %s (--volume-move-limit)", units.BytesSize(float64(limit)))
 		}

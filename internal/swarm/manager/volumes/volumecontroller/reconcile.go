@@ -70,7 +70,7 @@ func (v *volume) updateCopies(ctx context.Context, r *localvolume.Record) {
 	copies := r.Copies
 	r.Copies = nil
 	for _, c := range copies {
-		if n := cmp.Or(v.rejoinedAs(c.Node), v.view.Nodes.Get(volumes.Successor(v.view, c.Node.ID))); n != nil {
+		if n := cmp.Or(volumes.RejoinedAs(v.view, c.Node), v.view.Nodes.Get(volumes.Successor(v.view, c.Node.ID))); n != nil {
 			c.Node = localvolume.NodeOf(n)
 		}
 		id := c.Node.ID
@@ -104,23 +104,13 @@ func (v *volume) retire(ctx context.Context, c *localvolume.Copy) bool {
 	return !c.Requested && c.Token == ""
 }
 
-// rejoinedAs returns the new node of a machine that has joined again, or nil. Until its former node is removed, the
-// address must be the same too, which tells the machine from a clone.
-func (v *volume) rejoinedAs(recorded localvolume.Node) *swarmv1.Node {
-	former, n := v.view.Nodes.Get(recorded.ID), volumes.Namesake(v.view, recorded)
-	if former != nil && !tasks.SameHost(former, n) {
-		return nil
-	}
-	return n
-}
-
 // followMachine updates the home if its machine has another node now. A machine that has joined again must show the
 // token. Backups of release 0.2.0 have none, so any data counts after a restore.
 func (v *volume) followMachine(ctx context.Context, r *localvolume.Record) {
 	if n := v.view.Nodes.Get(volumes.Successor(v.view, r.Node.ID)); n != nil {
 		r.Node = localvolume.NodeOf(n)
 	}
-	n := v.rejoinedAs(r.Node)
+	n := volumes.RejoinedAs(v.view, r.Node)
 	// A release before 0.2.0 leaves the containers of the former node running.
 	if n == nil || extension.CapabilitiesOf(n.GetDescription()).IsOld() {
 		return

@@ -1,0 +1,106 @@
+package freezer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/skep/skep/internal/lib/randomid"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// withProcess runs a test for each version of cgroups that this machine has. The process is below the cgroup of its
+// container, as with systemd in a container.
+func withProcess(t *testing.T, test func(*Freezer, []Container, cgroup)) {
+	t.Helper()
+	hasRun := false
+	for _, marker := range []string{"/freezer/tasks", "/unified/cgroup.controllers", "/cgroup.controllers"} {
+		id := randomid.New()
+		dir := filepath.Join(cgroupRoot, filepath.Dir(marker), "skep-test-"+id+".scope")
+		if _, err := os.Stat(cgroupRoot + marker); err != nil || os.MkdirAll(dir+"/init", 0o755) != nil {
+			continue
+		}
+		cmd := exec.CommandContext(t.Context(), "sleep", "1000")
+		must(t, cmd.Start())
+		var group cgroup
+		t.Cleanup(func() {
+			_, _ = group.set(group.Thawed), cmd.Wait() // it is killed
+			must(t, errors.Join(os.Remove(dir+"/init"), os.Remove(dir)))
+		})
+		must(t, os.WriteFile(dir+"/init/cgroup.procs", fmt.Append(nil, cmd.Process.Pid), 0))
+		c := Container{ID: id, PID: cmd.Process.Pid}
+		group, groupErr := cgroupOf(c)
+		f, err := New(filepath.Join(t.TempDir(), "frozen.json"))
+		must(t, errors.Join(groupErr, err))
+		test(f, []Container{c}, group)
+		if hasRun = true; group.isFrozen() || filepath.Dir(group.Control) != dir {
+			t.Errorf("%s is still frozen, or is not in %s", group.Control, dir)
+		}
+	}
+	if !hasRun {
+		t.Skip("this test needs root and cgroups")
+	}
+}
+
+func TestWhile_freezesAndRemembersWhen(t *testing.T) {
+	withProcess(t, func(f *Freezer, containers []Container, group cgroup) {
+		before, id := time.Now(), containers[0].ID
+		var during time.Time
+		_, err := f.While(t.Context(), containers, func(context.Context) error {
+			if during = time.Now(); !group.isFrozen() {
+				return errors.New("it is not frozen")
+			}
+			return nil
+		})
+		must(t, err)
+		after := time.Now()
+		got := [5]bool{
+			f.Disturbed(id, before, during), f.Disturbed("other", before, during), f.Disturbed(id, before, before),
+			f.Disturbed(id, after, after), f.Disturbed(id, before, after.Add(time.Minute)),
+		}
+		if got != [5]bool{true} {
+			t.Errorf("disturbed checks: %v", got)
+		}
+	})
+}
+
+func TestWhile_thawsAtTheLimitWhileTheWorkGoesOn(t *testing.T) {
+	withProcess(t, func(f *Freezer, containers []Container, group cgroup) {
+		f.limit = time.Second
+		_, err := f.While(t.Context(), containers, func(ctx context.Context) error {
+			if <-ctx.Done(); group.isFrozen() {
+				t.Error("the watchdog has not thawed it")
+			}
+			return nil
+		})
+		if !errors.Is(err, ErrLimit) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestFreeze_endsWithItsProcessOrWithTheNextOne(t *testing.T) {
+	withProcess(t, func(f *Freezer, containers []Container, group cgroup) {
+		current, err := f.prepare(containers)
+		must(t, err)
+		closeInput, err := f.startWatchdog(current, func(error) {})
+		must(t, errors.Join(err, group.freeze(t.Context())))
+		if closeInput(); group.isFrozen() { // as the kernel does for a process that dies
+			t.Error("the watchdog has not thawed it")
+		}
+		must(t, group.freeze(t.Context()))
+		_, err = New(f.record)
+		must(t, err)
+	})
+}

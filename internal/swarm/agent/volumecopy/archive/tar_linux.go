@@ -1,0 +1,138 @@
+package archive
+
+import (
+	"archive/tar"
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"path"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"golang.org/x/sys/unix"
+)
+
+// An export is a PAX archive. Its first and last entry are the directory "./", each with a comment, which other
+// programs ignore. The first has exportComment and the names of the volumes in JSON. The last has sumComment and the
+// XXH64 of all bytes up to the end of the previous entry, without its padding.
+const (
+	commentRecord = "comment"
+	exportComment = "skep export 1 "
+	sumComment    = "skep checksum "
+	xattrRecord   = "SCHILY.xattr."
+)
+
+// Owner has the first IDs of an engine's userns-remap, or zeros. Tar archives have the IDs that containers see.
+type Owner struct{ RootUID, RootGID int }
+
+// WriteTar writes trees that do not change as an export. A single tree is at the top of the archive. Each of several
+// trees is in a directory with its name.
+func WriteTar(ctx context.Context, w io.Writer, names, roots []string, owner Owner) error {
+	out, sum := bufio.NewWriterSize(w, bufferSize), xxhash.New()
+	t := &tarWriter{
+		Writer: tar.NewWriter(io.MultiWriter(sum, out)), Owner: owner,
+		links: map[inode]string{}, buf: make([]byte, bufferSize),
+	}
+	top := &tar.Header{Typeflag: tar.TypeDir, Name: "./", Mode: 0o755, ModTime: time.Now(), PAXRecords: map[string]string{}}
+	if len(roots) == 1 {
+		f, err := open(file{unix.AT_FDCWD, roots[0], notOpen}, &unix.Stat_t{Mode: unix.S_IFDIR}, t.buf)
+		if err != nil {
+			return err
+		}
+		top = t.header(f, ".")
+		f.close()
+	}
+	list, _ := json.Marshal(names) // it cannot fail
+	top.PAXRecords[commentRecord] = exportComment + string(list)
+	if err := t.WriteHeader(top); err != nil {
+		return err
+	}
+	for i, root := range roots {
+		name := "."
+		if len(roots) > 1 {
+			name += path.Join("/", names[i])
+		}
+		if err := t.write(ctx, file{unix.AT_FDCWD, root, notOpen}, name); err != nil {
+			return err
+		}
+	}
+	top.PAXRecords[commentRecord] = checksumComment(sum)
+	return cmp.Or(t.WriteHeader(top), t.Close(), out.Flush())
+}
+
+func checksumComment(sum *xxhash.Digest) string {
+	return fmt.Sprintf("%s%016x", sumComment, sum.Sum64())
+}
+
+type tarWriter struct {
+	*tar.Writer
+	Owner
+	links map[inode]string // the first name of each file that has several
+	buf   []byte
+}
+
+// write adds a file, and everything below it. Tar cannot store sockets, which have no data.
+func (t *tarWriter) write(ctx context.Context, at file, name string) error {
+	var st unix.Stat_t
+	if err := cmp.Or(ctx.Err(), at.stat(&st)); err != nil || kindOf(st.Mode) == unix.S_IFSOCK {
+		return err
+	}
+	f, err := open(at, &st, t.buf)
+	if err != nil {
+		return err
+	}
+	defer f.close()
+	h := t.header(f, name)
+	if name != "." {
+		err = t.WriteHeader(h)
+	}
+	for offset := int64(0); offset < h.Size && err == nil; offset += bufferSize {
+		data := t.buf[:min(bufferSize, h.Size-offset)]
+		if err = readAt(f.fd, data, offset); err == nil {
+			_, err = t.Write(data)
+		}
+	}
+	for i := 0; i < len(f.names) && err == nil; i++ {
+		err = withName(f.names[i], t.write(ctx, file{f.fd, f.names[i], notOpen}, name+"/"+f.names[i]))
+	}
+	return err
+}
+
+// tarKinds has the kinds of files by their flags in tar. It is never changed.
+var tarKinds = map[byte]uint32{
+	tar.TypeDir: unix.S_IFDIR, tar.TypeReg: unix.S_IFREG, tar.TypeSymlink: unix.S_IFLNK,
+	tar.TypeFifo: unix.S_IFIFO, tar.TypeChar: unix.S_IFCHR, tar.TypeBlock: unix.S_IFBLK,
+}
+
+func (t *tarWriter) header(f *openFile, name string) *tar.Header {
+	h := &tar.Header{
+		Format: tar.FormatPAX, Name: name, Linkname: f.target, Mode: int64(f.st.Mode & 0o7777),
+		Uid: max(int(f.st.Uid)-t.RootUID, 0), Gid: max(int(f.st.Gid)-t.RootGID, 0), ModTime: time.Unix(f.st.Mtim.Unix()),
+		Devmajor: int64(unix.Major(f.st.Rdev)), Devminor: int64(unix.Minor(f.st.Rdev)), PAXRecords: map[string]string{},
+	}
+	for flag, kind := range tarKinds {
+		if kind == kindOf(f.st.Mode) {
+			h.Typeflag = flag
+		}
+	}
+	for _, attr := range f.attributes.xattrs {
+		if attr.name != selinuxLabel {
+			h.PAXRecords[xattrRecord+attr.name] = attr.value
+		}
+	}
+	switch key := (inode{f.st.Dev, f.st.Ino}); {
+	case h.Typeflag == tar.TypeDir:
+		h.Name += "/"
+	case t.links[key] != "":
+		h.Typeflag, h.Linkname = tar.TypeLink, t.links[key]
+	case f.st.Nlink > 1:
+		t.links[key] = name
+	}
+	if h.Typeflag == tar.TypeReg {
+		h.Size = f.st.Size
+	}
+	return h
+}

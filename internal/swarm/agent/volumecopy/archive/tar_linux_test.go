@@ -1,0 +1,127 @@
+package archive
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func exportOf(tb testing.TB, names []string, roots ...string) []byte {
+	tb.Helper()
+	var out bytes.Buffer
+	must(tb, WriteTar(tb.Context(), &out, names, roots, Owner{}))
+	return out.Bytes()
+}
+
+// imported returns the description of the tree of an archive, which it stages below base for a moment.
+func imported(t *testing.T, base string, archive []byte, name string) (map[string]string, error) {
+	t.Helper()
+	dir := filepath.Join(base, "staged")
+	must(t, os.Mkdir(dir, 0o700))
+	defer func() { must(t, os.RemoveAll(dir)) }()
+	if err := (Destination{Dir: dir}).Import(t.Context(), bytes.NewReader(archive), name); err != nil {
+		return nil, err
+	}
+	return describe(t, filepath.Join(dir, TreeName)), nil
+}
+
+func TestImport_restoresAnExportThatTarOpensToo(t *testing.T) {
+	source, other, base := memoryDir(t, ""), memoryDir(t, ""), memoryDir(t, "")
+	fillWithEverything(t, source, 3*bufferSize+17)
+	single, several := exportOf(t, []string{"a"}, source), exportOf(t, []string{"/srv/b", "a"}, source, other)
+	want := describe(t, source)
+	delete(want, "/socket")
+	for name, archive := range map[string][]byte{"renamed": single, "/srv/b": several} {
+		got, err := imported(t, base, archive, name)
+		if diff := cmp.Diff(want, got); err != nil || diff != "" {
+			t.Errorf("%s: %v\n%s", name, err, diff)
+		}
+	}
+	if _, err := imported(t, base, several, "c"); err == nil || !strings.Contains(err.Error(), "/srv/b, a") {
+		t.Errorf("import of a volume that the archive lacks: %v", err)
+	}
+	extract := exec.CommandContext(t.Context(), "tar", "-xp", "--warning=no-timestamp", "-C", other)
+	extract.Stdin = bytes.NewReader(single)
+	if out, err := extract.CombinedOutput(); err != nil || len(out) > 0 {
+		t.Fatalf("tar: %v\n%s", err, out)
+	}
+	if got := describe(t, other); got["/large"] != want["/large"] || got["/setuid"] != want["/setuid"] {
+		t.Errorf("tar has extracted %v", got)
+	}
+}
+
+func TestImport_refusesEveryCutAndDamage(t *testing.T) {
+	source, base := memoryDir(t, ""), memoryDir(t, "")
+	must(t, errors.Join(writeAt(source+"/a", []byte("rows"), 600), writeAt(source+"/b", []byte("more"), 0)))
+	whole, want := exportOf(t, []string{"data"}, source), describe(t, source)
+	for i := range whole {
+		if _, err := imported(t, base, whole[:i], "data"); err == nil {
+			t.Fatalf("the first %d of %d bytes were imported", i, len(whole))
+		}
+		flipped, zeroed := slices.Clone(whole), slices.Clone(whole)
+		flipped[i] ^= 1
+		clear(zeroed[i:])
+		for _, archive := range [][]byte{flipped, zeroed} {
+			if got, err := imported(t, base, archive, "data"); err == nil && !cmp.Equal(got, want) {
+				t.Fatalf("damage at byte %d was imported: %v", i, got)
+			}
+		}
+	}
+}
+
+func TestImport_takesTheArchivesOfTar(t *testing.T) {
+	source, base := memoryDir(t, ""), memoryDir(t, "")
+	must(t, errors.Join(os.MkdirAll(source+"/a/b", 0o755), writeAt(source+"/a/b/rows", []byte("rows"), 1<<20)))
+	_, want, _ := strings.Cut(describe(t, source)["/a/b/rows"], "size=")
+	for _, args := range []string{"-c .", "-cz a", "-cS a/b/rows", "-cS --format=pax a", "-c --format=v7 a"} {
+		create := exec.CommandContext(t.Context(), "tar", strings.Fields(args)...)
+		create.Dir = source
+		archive, err := create.Output()
+		must(t, err)
+		if got, err := imported(t, base, archive, "data"); !strings.HasSuffix(got["/a/b/rows"], want) {
+			t.Errorf("tar %s: %v, %v", args, got, err)
+		}
+		if _, err := imported(t, base, slices.Concat(archive, archive), "data"); err == nil {
+			t.Errorf("tar %s: a second archive in the same file was ignored", args)
+		}
+	}
+}
+
+func FuzzImport_writesOnlyInsideItsDirectory(f *testing.F) {
+	link := func(kind byte, name, target string) tar.Header {
+		return tar.Header{Typeflag: kind, Name: name, Linkname: target}
+	}
+	for _, entries := range [][]tar.Header{
+		{{Name: "../../outside/new"}},
+		{link(tar.TypeSymlink, "up", "../../outside"), {Name: "up/new"}},
+		{link(tar.TypeSymlink, "up", "../../outside"), {Name: "up/", Typeflag: tar.TypeDir}},
+		{link(tar.TypeSymlink, "up", "../../outside/file"), {Name: "up"}},
+		{link(tar.TypeSymlink, ".", "../outside"), {Name: "new"}},
+		{link(tar.TypeLink, "stolen", "../../outside/file")},
+	} {
+		var archive bytes.Buffer
+		w := tar.NewWriter(&archive)
+		for _, h := range entries {
+			must(f, w.WriteHeader(&h))
+		}
+		must(f, w.Close())
+		f.Add(archive.Bytes())
+	}
+	f.Fuzz(func(t *testing.T, archive []byte) {
+		base := memoryDir(t, "size=4m")
+		must(t, errors.Join(os.Mkdir(base+"/outside", 0o755), os.Mkdir(base+"/staged", 0o700), writeAt(base+"/outside/file", nil, 0)))
+		before := describe(t, base+"/outside")
+		_ = Destination{Dir: base + "/staged"}.Import(t.Context(), bytes.NewReader(archive), "data")
+		if diff := cmp.Diff(before, describe(t, base+"/outside")); diff != "" {
+			t.Error(diff)
+		}
+	})
+}

@@ -1,0 +1,114 @@
+package volumecopy
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// anyName stands in the paths of operations that have their volumes in the query.
+const anyName = "volumes"
+
+func tokensQuery(tokens map[string]string) url.Values {
+	encoded, _ := json.Marshal(tokens) // it cannot fail
+	return url.Values{"tokens": {string(encoded)}}
+}
+
+// Export writes a tar archive of some volumes, which must have the given tokens. It calls begin once the node has its
+// snapshot, and writes to the result.
+func (n Node) Export(ctx context.Context, tokens map[string]string, begin func(volumestatus.Export) io.Writer) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watchdog := time.AfterFunc(copyTimeout, func() { cancel(errors.New("it has stopped sending")) })
+	defer watchdog.Stop()
+	conn, err := n.connect(ctx)
+	if err != nil {
+		return explainUnsupported(err)
+	}
+	defer conn.Close()                                                                            //nolint:errcheck // the response has been read
+	resp, err := conn.roundTrip(newRequest(http.MethodPost, anyName, opTar, tokensQuery(tokens))) //nolint:bodyclose // see call
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), explainUnsupported(err))
+	}
+	var export volumestatus.Export
+	if err := json.Unmarshal([]byte(resp.Header.Get(volumestatus.ExportHeader)), &export); err != nil {
+		return err
+	}
+	out := begin(export)
+	_, err = io.CopyBuffer(writerFunc(func(p []byte) (int, error) {
+		watchdog.Reset(clientTimeout)
+		return out.Write(p)
+	}), resp.Body, make([]byte, relayBuffer))
+	if message := resp.Trailer.Get(errorTrailer); message != "" {
+		return errors.New(PlainText(message))
+	}
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+// Import replaces the data of a volume or a directory, and returns volumestatus.Imported.Older.
+func (n Node) Import(ctx context.Context, files Files) (older string, err error) {
+	query := url.Values{"name": {files.Volume}, "stack": {files.Stack}}
+	err = n.upload(ctx, newRequest(http.MethodPost, anyName, opImport, query), files, clientTimeout, &older)
+	return PlainText(older), err
+}
+
+// RenewStandby is localvolume.Standbys.RenewStandby for two nodes.
+func RenewStandby(ctx context.Context, s *localvolume.Standby, from, to Node) (cost localvolume.RoundCost, err error) {
+	r := &relay{
+		volume: strings.Join(s.Volumes(), ", "), from: from, to: to, patience: copyTimeout,
+		progress: func(copied int64) { cost.Sent = copied },
+	}
+	var base string
+	query := tokensQuery(s.Tokens)
+	if err := to.call(ctx, newRequest(http.MethodPost, s.ID, opStandbyBase, query), &base); err != nil {
+		return cost, r.targetError(explainUnsupported(err))
+	}
+	query.Set("base", PlainText(base))
+	query.Set("time", s.Time.Format(time.RFC3339Nano))
+	err = r.run(ctx, newRequest(http.MethodPost, s.ID, opRound, query), newRequest(http.MethodPost, s.ID, opStandbyStore, query))
+	if err == nil {
+		cost.Frozen, _ = time.ParseDuration(r.export.Trailer.Get(frozenTrailer)) // it is only shown
+	}
+	return cost, err
+}
+
+// InstallStandby is localvolume.Standbys.InstallStandby for this node.
+func (n Node) InstallStandby(ctx context.Context, s *localvolume.Standby, asOlder bool) (at time.Time, err error) {
+	query := tokensQuery(s.Tokens)
+	query.Set("older", strconv.FormatBool(asOlder))
+	if err := n.callWithin(ctx, copyTimeout, newRequest(http.MethodPost, s.ID, opStandbyInstall, query), &at); err != nil {
+		return at, fmt.Errorf("cannot use the standby on node %s: %w", n.Name, explainUnsupported(err))
+	}
+	return at, nil
+}
+
+// RemoveStandby is localvolume.Standbys.RemoveStandby for this node.
+func (n Node) RemoveStandby(ctx context.Context, s *localvolume.Standby) error {
+	return n.call(ctx, newRequest(http.MethodPost, s.ID, opStandbyRemove, nil), nil)
+}
+
+// PullImage makes the node pull the image of a task that it may get later, if it lacks that image.
+func (n Node) PullImage(ctx context.Context, t *swarmv1.Task) error {
+	body, err := proto.Marshal(t)
+	if err != nil {
+		return err
+	}
+	r := newRequest(http.MethodPost, anyName, opImage, nil)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return n.callWithin(ctx, copyTimeout, r, nil)
+}

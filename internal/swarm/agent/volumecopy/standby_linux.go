@@ -1,0 +1,280 @@
+package volumecopy
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/lib/durable"
+	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+const (
+	// standbysName is the directory of all standbys, in the engine's directory.
+	standbysName = "skep-standby"
+	// manifestName is the file with a manifest. A copy is complete only while it has that file.
+	manifestName = "manifest.json"
+)
+
+// The bytes between the passes of a round.
+const (
+	nextPass = 'P'
+	lastPass = 'Z'
+)
+
+// roundHeader begins the stream of a round.
+type roundHeader struct {
+	// Generation identifies the result. Base is the generation that the stream changes, or empty if it has all data.
+	Generation, Base string
+	Labels           []map[string]string
+	UserMapping      string
+	// Size is the disk space of the data in bytes. It is set only without a Base.
+	Size int64
+}
+
+// manifest describes a copy of a standby, which has the tree of each volume in a numbered directory. It is stored.
+type manifest struct {
+	Version    int                 `json:"version"`
+	Generation string              `json:"generation"`
+	Time       time.Time           `json:"time"`
+	Volumes    []string            `json:"volumes"`
+	Labels     []map[string]string `json:"labels"`
+}
+
+// standby is the directory of a standby. It has two copies. A round changes only the spare, exchanges it with the
+// current copy in one system call, and then repeats the changes in the new spare.
+type standby struct {
+	*Server
+	storage             *storage
+	dir, current, spare string
+	names               []string // of the volumes in the request, sorted
+}
+
+// serveStandby answers the operations on the node that has a standby. Each of them ends the one before.
+func (s *Server) serveStandby(w http.ResponseWriter, r *http.Request, id, operation string) error {
+	ctx, end, err := s.staging.preempt(r.Context(), "standby/"+id, "")
+	if err != nil {
+		return err
+	}
+	defer end()
+	in, err := s.findStorage(ctx)
+	if err != nil {
+		return err
+	}
+	dir := filepath.Join(in.root, standbysName, id)
+	if operation == opStandbyRemove {
+		return os.RemoveAll(dir)
+	}
+	tokens, err := tokensOf(r)
+	if err != nil {
+		return err
+	}
+	b := standby{s, in, dir, filepath.Join(dir, "current"), filepath.Join(dir, "spare"), slices.Sorted(maps.Keys(tokens))}
+	var answer any
+	switch operation {
+	case opStandbyBase:
+		answer = b.base()
+	case opStandbyInstall:
+		answer, err = b.install(ctx, dockerapi.Bool(r, "older"))
+	default:
+		body := newRequestBody(ctx, w, r, leaderTimeout)
+		defer context.AfterFunc(ctx, body.interrupt)()
+		err = b.receive(ctx, bufio.NewReaderSize(body, maxHeader), r.URL.Query().Get("time"))
+	}
+	if errors.Is(err, archive.ErrNoRoom) {
+		return immovableError("a standby needs room for two copies of the data in " + in.root)
+	}
+	if err != nil {
+		return err
+	}
+	return dockerapi.WriteJSON(w, http.StatusOK, answer)
+}
+
+// readManifest returns the zero value for a copy that is not complete.
+func readManifest(dir string) (m manifest) {
+	data, _ := os.ReadFile(filepath.Join(dir, manifestName))
+	if json.Unmarshal(data, &m) != nil || m.Version != 1 || len(m.Labels) != len(m.Volumes) {
+		return manifest{}
+	}
+	return m
+}
+
+// base returns the generation that the next round can continue from, or "".
+func (b standby) base() string {
+	spare := readManifest(b.spare)
+	if spare.Generation != readManifest(b.current).Generation || !slices.Equal(spare.Volumes, b.names) {
+		return ""
+	}
+	return spare.Generation
+}
+
+// receive stores a round. It reads all changes before it applies any, so a round that breaks off costs no spare.
+func (b standby) receive(ctx context.Context, stream *bufio.Reader, began string) error {
+	var head roundHeader
+	if err := readHeader(stream, &head); err != nil {
+		return err
+	}
+	if len(head.Labels) != len(b.names) || head.Generation == "" || (head.Base != "" && head.Base != b.base()) {
+		return fmt.Errorf("%w: it is for another copy", archive.ErrInvalid)
+	}
+	next := manifest{Version: 1, Generation: head.Generation, Volumes: b.names, Labels: head.Labels}
+	reserve, err := makeDir(b.current)
+	if err := cmp.Or(err, next.Time.UnmarshalText([]byte(began)), b.storage.checkUserMapping(head.UserMapping)); err != nil {
+		return err
+	}
+	apply := func() error { return b.extract(ctx, stream) }
+	if head.Base == "" {
+		err = cmp.Or(b.removeSpare(), b.checkRoom(head.Size))
+	} else {
+		var changes *archive.Spool
+		changes, err = b.spool(stream, reserve)
+		defer changes.Discard()
+		apply = func() error { return b.extract(ctx, changes.Reader()) }
+	}
+	if err != nil {
+		return err
+	}
+	if err := b.changeSpare(next, apply); err != nil {
+		return err
+	}
+	if err := cmp.Or(exchange(b.spare, b.current), syncDirs(b.dir)); err != nil {
+		return err
+	}
+	if head.Base != "" && b.changeSpare(next, apply) == nil {
+		return nil
+	}
+	return b.changeSpare(next, func() error { return b.cloneCurrent(ctx) })
+}
+
+// checkRoom refuses a copy of all data that would only fill the disk. The first one needs room for its spare, too.
+func (b standby) checkRoom(size int64) error {
+	if readManifest(b.current).Generation == "" {
+		size *= 2
+	}
+	free, reserve, err := spaceOf(b.dir)
+	if err == nil && free-reserve < size {
+		return archive.ErrNoRoom
+	}
+	return err
+}
+
+// spool stores the rest of a stream. It first removes the spool that a crash may have left.
+func (b standby) spool(stream io.Reader, reserve int64) (*archive.Spool, error) {
+	dir := filepath.Join(b.dir, "incoming")
+	if err := cmp.Or(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+		return nil, err
+	}
+	changes, err := archive.NewSpool(dir, reserve)
+	if err == nil {
+		_, err = io.Copy(changes, stream)
+	}
+	return changes, err
+}
+
+// changeSpare calls change while the spare is marked as incomplete. If that fails, it removes the spare.
+func (b standby) changeSpare(result manifest, change func() error) error {
+	if err := b.invalidateSpare(); err != nil {
+		return err
+	}
+	if err := change(); err != nil {
+		return errors.Join(err, b.removeSpare())
+	}
+	data, _ := json.Marshal(result) // it cannot fail
+	return durable.WriteFile(filepath.Join(b.spare, manifestName), data, 0o600)
+}
+
+func (b standby) invalidateSpare() error {
+	err := os.Remove(filepath.Join(b.spare, manifestName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return cmp.Or(err, syncDirs(b.spare))
+}
+
+func (b standby) removeSpare() error { return cmp.Or(b.invalidateSpare(), os.RemoveAll(b.spare)) }
+
+// extract applies the passes of a round to the spare.
+func (b standby) extract(ctx context.Context, stream *bufio.Reader) error {
+	for passes := 0; ; passes++ {
+		switch marker, _ := stream.ReadByte(); {
+		case marker == lastPass && passes > 0:
+			_, err := io.Copy(io.Discard, io.LimitReader(stream, 1)) // the leader ends the request only after a success
+			return err
+		case marker != nextPass:
+			return fmt.Errorf("%w: it ends early", archive.ErrInvalid)
+		}
+		for i := range b.names {
+			reserve, err := makeDir(numbered(b.spare, i))
+			if err := cmp.Or(err, archive.Extract(ctx, stream, numbered(b.spare, i), reserve)); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (b standby) cloneCurrent(ctx context.Context) error {
+	err := b.removeSpare()
+	for i := 0; i < len(b.names) && err == nil; i++ {
+		reserve, dirErr := makeDir(numbered(b.spare, i))
+		err = cmp.Or(dirErr, archive.Clone(ctx, treeOf(b.current, i), numbered(b.spare, i), reserve))
+	}
+	return err
+}
+
+func treeOf(copyDir string, i int) string {
+	return filepath.Join(numbered(copyDir, i), archive.TreeName)
+}
+
+// install is localvolume.Standbys.InstallStandby. It uses up the spare, and stages all volumes before it replaces any.
+func (b standby) install(ctx context.Context, asOlder bool) (time.Time, error) {
+	m := readManifest(b.current)
+	hasSpare := readManifest(b.spare).Generation == m.Generation
+	replacements := map[int]*replacement{}
+	for _, name := range b.names {
+		i := slices.Index(m.Volumes, name)
+		if i < 0 && asOlder {
+			continue
+		}
+		if i < 0 {
+			return m.Time, immovableError("it has no complete copy of " + name + " in " + b.dir)
+		}
+		labels := m.Labels[i]
+		if asOlder {
+			name, labels = localvolume.OlderName(name, m.Time), stackLabel(labels)
+		}
+		next, err := b.prepareReplacement(ctx, name, labels)
+		if err != nil {
+			return m.Time, err
+		}
+		defer next.cleanUp()
+		replacements[i] = next
+	}
+	err := b.invalidateSpare()
+	if !hasSpare {
+		err = b.removeSpare()
+	}
+	for i, next := range replacements {
+		if err == nil && os.Rename(treeOf(b.spare, i), next.tree()) != nil {
+			err = archive.Clone(ctx, treeOf(b.current, i), next.Dir, next.Reserve)
+		}
+	}
+	for _, next := range replacements {
+		if err == nil {
+			_, err = next.commit(ctx)
+		}
+	}
+	return m.Time, err
+}

@@ -1,0 +1,191 @@
+package volumefiles
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"path"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc/status"
+
+	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/agent/volumecopy"
+	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// maxExported is the most volumes in one archive.
+const maxExported = 100
+
+func (s Router) export(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+	names := append([]string{vars["name"]}, r.URL.Query()["with"]...)
+	if len(names) > maxExported {
+		return dockerapi.Invalid("an archive can have at most %d volumes", maxExported)
+	}
+	view, first, tokens, err := s.sources(r.Context(), names)
+	if err != nil {
+		return err
+	}
+	hasBegun := false
+	begin := func(export volumestatus.Export) io.Writer {
+		omitted := slices.DeleteFunc(volumes.GroupOf(view, volumes.Users(view), first).Records,
+			func(r *localvolume.Record) bool { return r == first || r.Owner == "" || tokens[r.Name] != "" })
+		export.Node, export.Omitted, hasBegun = volumes.DescribeNode(view, first.Node), len(omitted), true
+		description, _ := json.Marshal(export) // it cannot fail
+		w.Header().Set(volumestatus.ExportHeader, string(description))
+		w.Header().Set("Content-Type", "application/x-tar")
+		return w
+	}
+	err = s.Engines.OnNode(r.Context(), first.Node.ID, func(ctx context.Context, n volumecopy.Node) error {
+		return n.Export(ctx, tokens, begin)
+	})
+	if err != nil && hasBegun {
+		panic(http.ErrAbortHandler) // so that no client takes the archive for complete
+	}
+	if err != nil {
+		return fmt.Errorf("cannot export volume %s on node %s: %w", first.Name, first.Node, err)
+	}
+	return nil
+}
+
+// sources returns the record of the first of some volumes, and the tokens of all. They must be on one node.
+func (s Router) sources(
+	ctx context.Context, names []string,
+) (view *store.View, first *localvolume.Record, tokens map[string]string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	tokens = map[string]string{}
+	for _, name := range names {
+		var r *localvolume.Record
+		if view, r, err = s.settledRecord(ctx, path.Clean(name)); err == nil {
+			err = s.findUntracked(ctx, view, r)
+		}
+		switch first = cmp.Or(first, r); {
+		case err != nil:
+		case r.Node.ID == "":
+			err = errdefs.ErrNotFound.WithMessage("no node has current data of a volume " + name + "; see skep volume ls")
+		case tasks.NodeDown(view.Nodes.Get(r.Node.ID)):
+			err = refuse(name, "it is on %s, which is down", r.Node)
+		case r.Node.ID != first.Node.ID:
+			err = refuse(name, "it is on %s, and %s is on %s; export them one by one", r.Node, first.Name, first.Node)
+		}
+		if err != nil {
+			return nil, nil, nil, err
+		}
+		tokens[r.Name] = r.Token
+	}
+	return view, first, tokens, nil
+}
+
+// findUntracked sets the node of a named volume without a home to the one that has data in it, if one does.
+func (s Router) findUntracked(ctx context.Context, view *store.View, r *localvolume.Record) error {
+	if r.State != localvolume.New || localvolume.IsDirectory(r.Name) {
+		return nil
+	}
+	id, err := s.onlyCopy(ctx, view, r.Name)
+	r.Node = localvolume.NodeOf(view.Nodes.Get(id))
+	return err
+}
+
+func (s Router) importTar(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+	return serveUpload(w, r, path.Clean(vars["name"]), func(ctx context.Context, files volumecopy.Files) (any, error) {
+		record, to, err := s.importTarget(ctx, files.Volume, r.URL.Query().Get("node"))
+		if err != nil {
+			return nil, err
+		}
+		result := volumestatus.Imported{Node: volumestatus.Node{ID: to.ID, Hostname: to.Hostname}}
+		if record.Node.ID != to.ID {
+			result.FormerHome = record.Node.String()
+		}
+		files.Stack = cmp.Or(files.Stack, record.Stack)
+		err = s.Engines.OnNode(ctx, to.ID, func(ctx context.Context, n volumecopy.Node) (err error) {
+			result.Older, err = n.Import(ctx, files)
+			return err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("cannot import volume %s on node %s: %w", files.Volume, to, err)
+		}
+		if err := s.use(ctx, files.Volume, to.ID); err != nil {
+			return nil, refuse(files.Volume, "the data is imported on %s, but may not be the current copy: %s; "+
+				"then run skep volume use %s %[1]s", to, status.Convert(err).Message(), files.Volume)
+		}
+		return result, nil
+	})
+}
+
+// importTarget returns the record of a volume, and the node that gets the import. wanted may be empty.
+func (s Router) importTarget(
+	ctx context.Context, name, wanted string,
+) (r *localvolume.Record, to localvolume.Node, err error) {
+	if (!volumecopy.IsVolumeName(name) && !localvolume.IsDirectory(name)) || localvolume.IsOfSystem(name) {
+		return nil, to, dockerapi.Invalid("%.80q is neither the name of a volume nor a directory for data", name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	view, err := s.view(ctx)
+	if err != nil {
+		return nil, to, err
+	}
+	r = cmp.Or(volumes.Get(view, name), &localvolume.Record{Name: name, State: localvolume.New})
+	if r.State == localvolume.Shared {
+		return nil, to, refuse(name, "it keeps no data on a node; unpack the archive on its server")
+	}
+	if err := volumes.CheckIdle(view, r, ""); err != nil {
+		return nil, to, err
+	}
+	if wanted == "" {
+		err = s.findUntracked(ctx, view, r)
+		wanted = chooseNode(view, r)
+	}
+	if err != nil || wanted == "" {
+		return nil, to, cmp.Or(err, refuse(name, "no node can run its services; choose one with --node"))
+	}
+	n, err := volumes.FindNode(view, wanted)
+	return r, localvolume.NodeOf(n), err
+}
+
+// chooseNode returns the ID of the home if that is up, or else of a node that suits the services of a volume, or "".
+// Several imports into a new swarm go to the same node, because one service may need them all.
+func chooseNode(view *store.View, r *localvolume.Record) string {
+	if !tasks.NodeDown(view.Nodes.Get(r.Node.ID)) {
+		return r.Node.ID
+	}
+	linked := volumes.Link(view, skeplabel.Linked{}, r.Name)
+	for _, id := range append([]string{linked.Home, volumes.Namesake(view, r.Node).GetId()}, linked.Suitable...) {
+		n := view.Nodes.Get(id)
+		takesTasks := !tasks.NodeDown(n) && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
+		if takesTasks && volumes.CopiesLive(n) && slices.Contains(linked.Suitable, id) {
+			return id
+		}
+	}
+	return ""
+}
+
+func (s Router) failOver(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+	ctx, cancel := context.WithTimeout(r.Context(), askTimeout)
+	defer cancel()
+	leader, err := s.Node.Volumes(ctx)
+	if err == nil {
+		_, err = s.view(ctx) // the call below has only the limits of the nodes
+	}
+	if err != nil {
+		return err
+	}
+	resp, err := leader.FailOver(r.Context(), &skepv1.FailOverRequest{Volume: path.Clean(vars["name"])})
+	if err != nil {
+		return swarmapi.VolumeError(err)
+	}
+	return dockerapi.WriteJSON(w, http.StatusOK, json.RawMessage(resp.GetStandby()))
+}

@@ -1,0 +1,147 @@
+package volumes
+
+import (
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// Standbys returns all standbys, those with the newest data first. The caller may modify them.
+func Standbys(v *store.View) (all []*localvolume.Standby) {
+	for r := range v.Resources.ByKind(localvolume.StandbyKind) {
+		s := new(localvolume.Standby)
+		if json.Unmarshal(r.GetPayload().GetValue(), s) != nil {
+			continue
+		}
+		if n := RejoinedAs(v, s.Node); n != nil {
+			s.Node = localvolume.NodeOf(n)
+		}
+		all = append(all, s)
+	}
+	slices.SortStableFunc(all, func(a, b *localvolume.Standby) int { return b.Time.Compare(a.Time) })
+	return all
+}
+
+// PutStandby creates or replaces the record of a standby.
+func PutStandby(tx *store.Tx, s *localvolume.Standby) error {
+	payload, _ := json.Marshal(s) // it cannot fail
+	return putResource(tx, localvolume.StandbyKind, standbyResource(s), payload)
+}
+
+// DeleteStandby removes the record of a standby, if there is one.
+func DeleteStandby(tx *store.Tx, s *localvolume.Standby) error {
+	if r := tx.Resources.ByName(standbyResource(s)); r != nil {
+		return tx.Delete(r)
+	}
+	return nil
+}
+
+func standbyResource(s *localvolume.Standby) string { return localvolume.StandbyKind + "/" + s.ID }
+
+// retokenStandbys tells the standbys of a volume that its data has a new token, or was removed if that is empty.
+func retokenStandbys(tx *store.Tx, r *localvolume.Record, token string) error {
+	for _, s := range Standbys(tx.View) {
+		if r.Token == "" || s.Tokens[r.Name] != r.Token {
+			continue
+		}
+		if s.Tokens[r.Name] = token; token == "" {
+			delete(s.Tokens, r.Name)
+		}
+		if err := PutStandby(tx, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// IsAbandoned reports whether a standby has data that a user has given up, or replaced by another copy.
+func IsAbandoned(v *store.View, s *localvolume.Standby) bool {
+	for name, token := range s.Tokens {
+		r := Get(v, name)
+		if r == nil || r.NeverHadHome() || r.State == localvolume.GivenUp || (r.Token != "" && r.Token != token) {
+			return true
+		}
+	}
+	return false
+}
+
+// WhyUnreadable says why the current data of some volumes is not certainly at hand, or returns "". Their standbys may
+// be all that is left then, so they stay as they are.
+func WhyUnreadable(v *store.View, names []string) string {
+	for _, name := range names {
+		switch r := Get(v, name); {
+		case r == nil, r.State != localvolume.Placed, r.Unverified:
+			return name + " has no verified current copy"
+		case tasks.NodeDown(v.Nodes.Get(r.Node.ID)):
+			return "its home " + r.Node.String() + " is down"
+		case r.Move != nil:
+			return name + " is being moved"
+		case r.Token == "":
+			return r.Node.String() + " has not identified " + name + " yet, which needs skep 0.3.0 beside its engine"
+		}
+	}
+	return ""
+}
+
+// StandbyOf returns the standby with the newest data of a volume, or nil.
+func StandbyOf(v *store.View, volume string) *localvolume.Standby {
+	for _, s := range Standbys(v) {
+		if s.Tokens[volume] != "" && !s.Time.IsZero() && !IsAbandoned(v, s) {
+			return s
+		}
+	}
+	return nil
+}
+
+// DescribeStandby returns the stored part of the status of a standby. It returns nil if s is nil.
+func DescribeStandby(v *store.View, s *localvolume.Standby) *volumestatus.Standby {
+	if s == nil {
+		return nil
+	}
+	return &volumestatus.Standby{
+		Node: new(DescribeNode(v, s.Node)), Volumes: s.Volumes(), Time: s.Time,
+		Sent: s.LastRound.Sent, Frozen: s.LastRound.Frozen,
+	}
+}
+
+// LastResort returns the way out if the data of some volumes is lost: their standby, or else otherwise.
+func LastResort(v *store.View, otherwise string, names ...string) string {
+	for _, name := range names {
+		if s := StandbyOf(v, name); s != nil {
+			return DescribeStandby(v, s).Offer(name)
+		}
+	}
+	return otherwise
+}
+
+// CheckFailover returns the standby of a volume, or the reason why it cannot become the current data now.
+func CheckFailover(v *store.View, volume string) (*localvolume.Standby, error) {
+	s := StandbyOf(v, volume)
+	if s == nil {
+		return nil, unmet("volume %s has no standby with a complete copy; see skep volume ls", volume)
+	}
+	if tasks.NodeDown(v.Nodes.Get(s.Node.ID)) {
+		return nil, unmet("the standby of volume %s is on %s, which is down", volume, s.Node)
+	}
+	for name := range s.Tokens {
+		if err := CheckIdle(v, Get(v, name), ""); err != nil {
+			return nil, unmet("%v. If its home works, skep volume move loses no data", err)
+		}
+	}
+	return s, nil
+}
+
+// FailOver makes the node of a standby the home of its volumes. found has its answers after the installation.
+func FailOver(tx *store.Tx, s *localvolume.Standby, found map[string]localvolume.Facts, now time.Time) error {
+	for _, name := range s.Volumes() {
+		if err := Use(tx, name, s.Node.ID, found[name], now); err != nil {
+			return err
+		}
+	}
+	return PutStandby(tx, &localvolume.Standby{ID: s.ID, Node: s.Node})
+}

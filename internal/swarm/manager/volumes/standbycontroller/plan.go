@@ -1,0 +1,74 @@
+package standbycontroller
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// action is what happens to a standby next.
+type action int
+
+const (
+	create   action = iota + 1 // store its record, before it has files
+	renew                      // make a round, when one is due
+	setAside                   // turn it into older copies, and then remove it
+	remove                     // remove its files, and then its record
+	forget                     // remove its record, because its node has left the swarm
+)
+
+type step struct {
+	action     action
+	standby    *localvolume.Standby
+	protection *volumes.Protection // for create and renew
+}
+
+// plan returns at most one step for each standby. It is PURE.
+func plan(v *store.View, now time.Time) (steps []step) {
+	wanted := map[string]bool{}
+	for _, p := range volumes.Protections(v) {
+		next, _ := p.Next(v, now)
+		isComplete := next != nil && !next.Time.IsZero() && next == p.Standbys[0] && next.Error == ""
+		for _, s := range p.Standbys {
+			wanted[s.ID] = s == next || !isComplete
+		}
+		if next != nil && next.ID == "" {
+			steps = append(steps, step{create, next, p})
+		} else if next != nil {
+			steps = append(steps, step{renew, next, p})
+		}
+	}
+	for _, s := range volumes.Standbys(v) {
+		n, isAbandoned := v.Nodes.Get(s.Node.ID), volumes.IsAbandoned(v, s)
+		switch {
+		case wanted[s.ID], !isAbandoned && volumes.WhyUnreadable(v, s.Volumes()) != "":
+		case n == nil:
+			steps = append(steps, step{action: forget, standby: s})
+		case tasks.NodeDown(n):
+		case isAbandoned:
+			steps = append(steps, step{action: setAside, standby: s})
+		default:
+			steps = append(steps, step{action: remove, standby: s})
+		}
+	}
+	return steps
+}
+
+// isDue reports whether a step should begin. A time in the future is from a leader with a wrong clock.
+func (s step) isDue(now time.Time) bool {
+	return s.action != renew || s.standby.Error != "" || now.Sub(s.standby.Time).Abs() >= s.protection.Interval ||
+		!maps.Equal(s.standby.Tokens, s.protection.Tokens())
+}
+
+// isIn reports whether a later plan still has this step.
+func (s step) isIn(steps []step) bool {
+	return slices.ContainsFunc(steps, func(other step) bool {
+		isSame := other.action == s.action && other.standby.ID == s.standby.ID
+		return isSame && (s.action != renew || maps.Equal(other.protection.Tokens(), s.protection.Tokens()))
+	})
+}

@@ -1,0 +1,74 @@
+package localvolume
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// StandbyKind is the kind of the resources that hold a Standby, as JSON. The JSON names must not change.
+const StandbyKind = "skep.standby"
+
+// Standby is a copy of all data of one replica on another node, where no container sees it.
+type Standby struct {
+	// ID names its directory on the node.
+	ID   string `json:"id"`
+	Node Node   `json:"node"`
+	// Tokens has the token of each volume that it is a copy of, by name. Without entries, it only awaits its removal.
+	Tokens  map[string]string `json:"tokens,omitempty"`
+	Created time.Time         `json:"created"`
+	// Time is the start of the last complete round, or zero. The copy has all that was written before.
+	Time      time.Time `json:"time,omitzero"`
+	LastRound RoundCost `json:"lastRound,omitzero"`
+	// Error says why the round after that one has failed. Unfit is the time of that failure if it is due to Node.
+	Error string    `json:"error,omitempty"`
+	Unfit time.Time `json:"unfit,omitzero"`
+	// ImageError says why Node lacks an image that the replica needs.
+	ImageError string `json:"imageError,omitempty"`
+}
+
+// Volumes returns the names of the volumes, sorted.
+func (s *Standby) Volumes() []string { return slices.Sorted(maps.Keys(s.Tokens)) }
+
+// RoundCost is the bytes that one renewal of a standby has sent, and how long it has frozen the writers.
+type RoundCost struct {
+	Sent   int64         `json:"sent"`
+	Frozen time.Duration `json:"frozen"`
+}
+
+// Standbys is the part of Engines that works on the files of standbys.
+type Standbys interface {
+	// RenewStandby makes a consistent copy of the volumes of s on their home, and stores it with s.Time on s.Node. That
+	// node keeps its previous copy until the new one is complete and on disk.
+	RenewStandby(ctx context.Context, s *Standby, home string) (RoundCost, error)
+	// InstallStandby puts the data into the volumes on s.Node, and returns its time. Data that is there stays under an
+	// OlderName. With asOlder, the standby's own data gets such names instead. The standby itself stays.
+	InstallStandby(ctx context.Context, s *Standby, asOlder bool) (time.Time, error)
+	// RemoveStandby removes the files of s, if there are any.
+	RemoveStandby(ctx context.Context, s *Standby) error
+}
+
+const (
+	olderInfix  = ".older-"
+	olderLayout = "20060102-150405"
+)
+
+var notInNames = regexp.MustCompile(`[^a-zA-Z0-9_.-]`)
+
+// OlderName returns the name of the volume that keeps what a volume or directory had at some time.
+func OlderName(name string, at time.Time) string {
+	if IsDirectory(name) {
+		name = "directory" + notInNames.ReplaceAllString(name, "-")
+	}
+	return fmt.Sprintf("%.200s%s%s", name, olderInfix, at.UTC().Format(olderLayout))
+}
+
+// OlderSince returns the time in an OlderName, or zero for another name.
+func OlderSince(name string) time.Time {
+	at, _ := time.Parse(olderInfix+olderLayout, name[max(0, strings.LastIndex(name, olderInfix)):])
+	return at
+}

@@ -1,0 +1,83 @@
+package volumestatus
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+)
+
+// These follow the route of a volume.
+const (
+	// ExportSuffix takes a POST, and returns a tar archive. Each parameter "with" adds a volume of the same node. The
+	// header ExportHeader has an [Export] in JSON. If the export breaks off, so does the connection.
+	ExportSuffix = "/export"
+	// ImportSuffix takes a PUT of a tar archive, and returns [Imported]. The parameter "node" chooses the new home.
+	ImportSuffix = "/import"
+	// FailoverSuffix takes a POST, and returns the [Standby] that has become the current data.
+	FailoverSuffix = "/failover"
+)
+
+// ExportHeader is described at ExportSuffix.
+const ExportHeader = "Skep-Export"
+
+// Export describes an archive that is about to be sent.
+type Export struct {
+	Node Node
+	// Size is an estimate in bytes. Frozen is how long the writers were frozen.
+	Size   int64
+	Frozen time.Duration
+	// Omitted counts the other volumes that the same replicas use, and that are not in the archive.
+	Omitted int `json:",omitempty"`
+}
+
+// Imported is the result of an import.
+type Imported struct {
+	Node Node
+	// Older is the volume on Node that has the former data, if there was any.
+	Older string `json:",omitempty"`
+	// FormerHome is set if the volume had another home.
+	FormerHome string `json:",omitempty"`
+}
+
+// Standby is the standby that the label skep.standby asks for.
+type Standby struct {
+	// Node is nil if no node has one yet.
+	Node *Node `json:",omitempty"`
+	// Volumes are all volumes that it has.
+	Volumes []string `json:",omitempty"`
+	// Time is zero until the first copy is complete. The copy has all that was written before that time.
+	Time time.Time `json:",omitzero"`
+	// Sent is the bytes of the last round, and Frozen how long it has frozen the writers.
+	Sent   int64
+	Frozen time.Duration
+	// Stale is set if it is much older than its interval, or cannot be made.
+	Stale bool
+	// Problem says why it is not being renewed, or why its node lacks an image. It may be empty.
+	Problem string `json:",omitempty"`
+}
+
+// Offer returns the words that offer a failover, or "" if s is nil or has no copy.
+func (s *Standby) Offer(volume string) string {
+	if s == nil || s.Time.IsZero() {
+		return ""
+	}
+	return fmt.Sprintf("continue on %s with the data of %s: skep volume failover %s", s.Node, s.TimeText(), volume)
+}
+
+// TimeText returns Time for people.
+func (s *Standby) TimeText() string { return s.Time.UTC().Format(time.DateTime) + " UTC" }
+
+// Warning returns what is wrong with a standby, or "". s may be nil.
+func (s *Standby) Warning() string {
+	if s == nil || (!s.Stale && s.Problem == "") {
+		return ""
+	}
+	if s.Time.IsZero() {
+		return "there is no standby yet: " + cmp.Or(s.Problem, "the first copy is still in progress")
+	}
+	if !s.Stale {
+		return fmt.Sprintf("the standby on %s has a problem: %s", s.Node, s.Problem)
+	}
+	why := cmp.Or(s.Problem, "a round takes longer than its interval")
+	return fmt.Sprintf("the standby on %s is stale, with the data of %s: %s", s.Node, s.TimeText(), why)
+}

@@ -1,0 +1,283 @@
+//go:build linux
+
+package volumes_test
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/programs"
+)
+
+// TestLostDisks_loseMinutes destroys the machine of a database, and then all machines.
+func TestLostDisks_loseMinutes(t *testing.T) {
+	t.Parallel()
+	labtest.Program(t, "restic")
+	s, images := newSwarm(t, "worker"), labtest.ImageTar(t, postgresImage, programs.PostgresFiles(t))
+	must(t, s.lab.Load(t.Context(), images, "n1", "n2"))
+	s.docker(t, createArgs("db", "shop_data", "--network", "host", "--stop-signal", "SIGINT", "--env", "TZ=GMT",
+		"--constraint", "node.hostname==n2", postgresImage, "/start")...)
+	db := database{s, s.startInserts(t)}
+	db.check(t, s.n2)
+	s.update(t, "db", "--constraint-rm", "node.hostname==n2", "--label-add", "skep.standby=2s")
+	step(t, "from the standby", func(t *testing.T) {
+		safe := db.rows()
+		s.waitForStandby(t, "shop_data", s.n3, time.Now())
+		eventually(t, func() error { return labtest.Get(s.n3.Host(), "/images/"+postgresImage+"/json", nil) })
+		s.powerOff(t, s.n2)
+		must(t, os.RemoveAll(s.n2.volumeDir("shop_data")))
+		s.waitForReason(t, "db", "continue on n3 with the data of 20", "skep volume failover shop_data")
+		s.wantListed(t, "skep volume failover shop_data")
+		db.keepOnly(safe)
+		t.Log(s.skepVolume(t, "failover", "shop_data"))
+		db.check(t, s.n3)
+		s.waitForStandby(t, "shop_data", s.n1, time.Now())
+	})
+
+	vault, safe := t.TempDir(), db.rows()
+	key, backup := filepath.Join(s.dir, "key"), filepath.Join(s.dir, "backup")
+	const restic = "export RESTIC_REPOSITORY=$1/repository RESTIC_PASSWORD=secret RESTIC_CACHE_DIR=$1/cache\n"
+	s.shell(t, vault, restic+"restic init; skep backup --create-key $2\n"+recipe(t, "restic backup", vault), vault, key)
+	s.run(t, s.n1, s.exe, "backup", "--state-dir", s.n1.stateDir, "--key-file", key, backup)
+	s.powerOff(t, s.n1)
+	s.powerOff(t, s.n3)
+	db.keepOnly(safe)
+	for _, dir := range []string{s.n1.stateDir, s.n1.standbys(), s.n3.volumeDir("shop_data")} {
+		must(t, os.RemoveAll(dir))
+	}
+	must(t, s.lab.Start(t.Context(), "n1"))
+	s.run(t, s.n1, s.exe, "restore", "--state-dir", s.n1.stateDir, "--key-file", key,
+		"--advertise-addr", s.n1.Addr.String(), backup)
+	s.startDaemon(t, s.n1)
+	s.waitForReason(t, "db", "waits for the volume shop_data")
+	t.Log(s.shell(t, vault, restic+recipe(t, "restic dump", vault), vault))
+	db.check(t, s.n1)
+}
+
+// recipe returns the commands in the manual that contain a phrase. They work in dir instead of their own directory.
+func recipe(t *testing.T, phrase, dir string) string {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/operating/backups.md")
+	must(t, err)
+	block := regexp.MustCompile("```sh\n([^`]*" + phrase + "[^`]*)```").FindSubmatch(page)
+	if block == nil {
+		t.Fatalf("the manual has no commands with %q", phrase)
+	}
+	return strings.ReplaceAll(string(block[1]), "/var/backups", dir)
+}
+
+// keepOnly forgets the rows that a loss of data may take.
+func (in *inserter) keepOnly(rows []string) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.acknowledged = rows
+}
+
+func (s *swarm) daemonPID(t *testing.T, n *node) int {
+	t.Helper()
+	pid, err := labtest.ServerOf(strings.TrimPrefix(n.api, "unix://"))
+	must(t, err)
+	return pid
+}
+
+// stopped calls do while the skep of a node is suspended.
+func (s *swarm) stopped(t *testing.T, n *node, do func()) {
+	t.Helper()
+	pid := s.daemonPID(t, n)
+	must(t, syscall.Kill(pid, syscall.SIGSTOP))
+	defer func() { must(t, syscall.Kill(pid, syscall.SIGCONT)) }()
+	do()
+}
+
+// TestStandby_survivesFaults interrupts rounds. The last good copy must stay whole, and the writer must run on.
+func TestStandby_survivesFaults(t *testing.T) {
+	t.Parallel()
+	s := newSwarm(t, "worker")
+	s.docker(t, "swarm", "update", "--dispatcher-heartbeat", "30s")
+	s.createOn(t, s.n2, "db", "data", "--label", "skep.standby=1s", "--constraint", "node.hostname!=n1")
+	s.waitForStandby(t, "data", s.n3, time.Now())
+	for _, cut := range []struct {
+		victim *node
+		when   string // a file on the standby's node that shows the step of the round
+	}{
+		{s.n1, "incoming/*"}, {s.n3, "incoming/*"}, {s.n3, "spare/0/tree/NEW/*"}, {s.n3, "current/0/tree/NEW/*"},
+		{s.n2, "incoming/*"},
+	} {
+		writer, name := s.running(t, "db.1"), s.addPayload(t, s.n2)
+		awaitLargeFile(t, s.n3.standbys()+"/*/"+strings.ReplaceAll(cut.when, "NEW", name), s.n3.standbys()+"/*/current/0/tree/"+name+"/*")
+		s.powerOff(t, cut.victim)
+		s.wantWholeStandby(t, name, false)
+		s.boot(t, cut.victim)
+		s.waitForStandby(t, "data", s.n3, time.Now())
+		s.wantWholeStandby(t, name, true)
+		if now := s.running(t, "db.1"); now.Name != writer.Name && cut.victim != s.n2 {
+			t.Fatalf("the power cut of %s has replaced the writer", cut.victim.Name)
+		}
+		must(t, os.RemoveAll(filepath.Join(s.n2.volumeDir("data"), name)))
+	}
+	for _, full := range []struct {
+		*node
+		dir string
+	}{{s.n2, s.n2.dataRoot + "/skep-staging"}, {s.n3, s.n3.standbys()}} {
+		s.stopped(t, full.node, func() {
+			s.run(t, full.node, "sh", "-ec", `cd $0; mount -t tmpfs -o size=400m small $0; cp -a . $0; cat /dev/zero >$0/filler || :`, full.dir)
+		})
+		eventually(t, func() error { return contains(s.skepVolume(t, "ls"), "room") })
+		s.wantNote(t, "db.1", note)
+		must(t, contains(s.run(t, s.n3, "sh", "-c", "cat $0/*/current/0/tree/note", s.n3.standbys()), note))
+		s.run(t, full.node, "rm", "-f", full.dir+"/filler")
+		s.waitForStandby(t, "data", s.n3, time.Now())
+	}
+}
+
+// addPayload adds a directory with large files to the volume data in one step, and returns its name.
+func (s *swarm) addPayload(t *testing.T, n *node) string {
+	t.Helper()
+	name := fmt.Sprint("new", time.Now().UnixNano())
+	dir := filepath.Join(n.dataRoot, name)
+	must(t, os.Mkdir(dir, 0o755))
+	writePayload(t, dir, 12, 8<<20)
+	must(t, os.Rename(dir, filepath.Join(n.volumeDir("data"), name)))
+	return name
+}
+
+// awaitLargeFile returns as soon as a file of more than 1 MiB matches one of some patterns.
+func awaitLargeFile(t *testing.T, patterns ...string) {
+	t.Helper()
+	for began := time.Now(); time.Since(began) < waitTimeout; time.Sleep(2 * time.Millisecond) {
+		for _, pattern := range patterns {
+			paths, _ := filepath.Glob(pattern)
+			for _, path := range paths {
+				if info, err := os.Stat(path); err == nil && info.Size() > 1<<20 {
+					return
+				}
+			}
+		}
+	}
+	t.Fatalf("no file matches %v", patterns)
+}
+
+// wantWholeStandby checks that the standby on n3 has its note, and all of a payload or none.
+func (s *swarm) wantWholeStandby(t *testing.T, payload string, mustHaveIt bool) {
+	t.Helper()
+	notes, _ := filepath.Glob(s.n3.standbys() + "/*/current/0/tree/note")
+	if len(notes) != 1 {
+		t.Fatalf("the standbys have the notes %v", notes)
+	}
+	got := checksums(t, filepath.Join(filepath.Dir(notes[0]), payload))
+	want := checksums(t, filepath.Join(s.n2.volumeDir("data"), payload))
+	if (mustHaveIt || len(got) > 0) && !maps.Equal(got, want) {
+		t.Fatalf("the standby has the files %v, want %v", got, want)
+	}
+}
+
+// TestFreeze_isNoIllHealthAndEndsWithSkep suspends a node's skep during a freeze, and later kills it.
+func TestFreeze_isNoIllHealthAndEndsWithSkep(t *testing.T) {
+	t.Parallel()
+	s := newSwarm(t, "worker")
+	s.docker(t, "swarm", "update", "--dispatcher-heartbeat", "30s")
+	must(t, s.lab.Load(t.Context(), labtest.ImageTar(t, "shell:1", programs.WithLibraries(t, "/bin/sh", "/bin/sleep"))))
+	s.docker(t, createArgs("db", "data", "--label", "skep.standby=1s", "--constraint", "node.hostname!=n1",
+		"--health-cmd", "test ! -e /data/sick", "--health-interval", "500ms", "--health-retries", "2",
+		"--stop-grace-period", "1s", "shell:1", "/bin/sleep", "1000")...)
+	writer := s.running(t, "db.1")
+	home := s.node(writer.Node)
+	writePayload(t, home.volumeDir("data"), 3000, 1) // so that a freeze lasts long enough to be caught
+	wantHealth := func(want string) {
+		t.Helper()
+		eventually(t, func() error {
+			got := s.dockerAt(t, home.Host(), "inspect", "--format", "{{.State.Status}} {{.State.Health.Status}}", writer.Name)
+			return contains(got, "running "+want)
+		})
+	}
+	pid := s.daemonPID(t, home)
+	for _, signal := range []syscall.Signal{syscall.SIGCONT, syscall.SIGKILL} {
+		s.suspendWhileFrozen(t, home, pid, writer)
+		wantHealth("unhealthy")
+		must(t, syscall.Kill(pid, signal))
+		wantHealth("healthy")
+	}
+	<-home.daemon.Done()
+	home.daemon.Start(t)
+	must(t, os.WriteFile(home.volumeDir("data")+"/sick", nil, 0o644))
+	eventually(t, func() error { return contains(s.docker(t, "service", "ps", "--no-trunc", "db"), "unhealthy container") })
+}
+
+func (s *swarm) suspendWhileFrozen(t *testing.T, n *node, pid int, writer labtest.Task) {
+	t.Helper()
+	group := filepath.Join(s.lab.Name(), n.Name, s.dockerAt(t, n.Host(), "inspect", "--format", "{{.Id}}", writer.Name))
+	isFrozen := func() bool {
+		v1, _ := os.ReadFile("/sys/fs/cgroup/freezer/" + group + "/freezer.state")
+		v2, _ := os.ReadFile("/sys/fs/cgroup/" + group + "/cgroup.freeze")
+		return string(v1) == "FROZEN\n" || string(v2) == "1\n"
+	}
+	for began := time.Now(); time.Since(began) < waitTimeout; time.Sleep(2 * time.Millisecond) {
+		if !isFrozen() {
+			continue
+		}
+		must(t, syscall.Kill(pid, syscall.SIGSTOP))
+		if time.Sleep(500 * time.Millisecond); isFrozen() {
+			return
+		}
+		must(t, syscall.Kill(pid, syscall.SIGCONT))
+	}
+	t.Fatal("the writer was never frozen")
+}
+
+// TestImport_isWholeOrNothing also covers exports that break off, and directories.
+func TestImport_isWholeOrNothing(t *testing.T) {
+	t.Parallel()
+	s, dir := newSwarm(t, "worker"), t.TempDir()
+	refused := func(command string, phrases ...string) {
+		t.Helper()
+		must(t, contains(s.shell(t, dir, "! { "+command+"; } 2>&1"), phrases...))
+	}
+	const uploads = "/mnt/uploads"
+	for _, n := range s.nodes() {
+		s.run(t, n, "mount", "-t", "tmpfs", "own", "/mnt")
+	}
+	s.run(t, s.n2, "sh", "-c", "mkdir $0 && echo picture >$0/file", uploads)
+	s.createOn(t, s.n2, "db", "data", "--label", "skep.standby=1s", "--mount", "type=bind,dst=/uploads,src="+uploads)
+	writePayload(t, s.n2.volumeDir("data"), 4, 8<<20)
+	s.waitForStandby(t, "data", s.n3, time.Now())
+	must(t, contains(s.shell(t, dir, "skep volume export -o data.tar data 2>&1"), "from n2", "other volumes"))
+	must(t, contains(s.shell(t, dir, "skep volume export $1 | tar -xO ./file", uploads), "picture"))
+	s.docker(t, "exec", "db.1", "tiny", "write", "/data/note", "later")
+	refused("skep volume import -i data.tar data", "docker service scale db=0")
+	s.docker(t, "service", "scale", "--detach", "db=0")
+	eventually(t, func() error {
+		out, _ := s.trySkepVolume("import", "data")
+		return contains(out, "cut or damaged")
+	})
+	before := checksums(t, s.n2.volumeDir("data"))
+	refused("head -c 9000000 data.tar | skep volume import data", "cut or damaged")
+	refused("LC_ALL=C sed s/precious/spurious/ data.tar | skep volume import data", "checksum is wrong")
+	refused("skep volume import "+uploads+" <data.tar", "has files there")
+	if !maps.Equal(checksums(t, s.n2.volumeDir("data")), before) || len(s.n2.stagedFiles("data")) > 0 {
+		t.Fatal("a refused import has left something")
+	}
+	older := regexp.MustCompile(`data\.older-\d+-\d+`).FindString(s.shell(t, dir, "skep volume import data <data.tar"))
+	must(t, contains(s.shell(t, dir, "skep volume export $1 | tar -xO ./note", older), "later"))
+	s.wantListed(t, "older (data of")
+	s.docker(t, "service", "scale", "--detach", "db=1")
+	s.wantNote(t, "db.1", note)
+
+	s.waitForStandby(t, "data", s.n3, time.Now())
+	refused(fmt.Sprintf("skep volume export data | { head -c 1; kill -9 %d; cat; } >/dev/null", s.daemonPID(t, s.n2)), "broken off")
+	s.powerOff(t, s.n2)
+	s.waitForReason(t, "db", "skep volume failover")
+	s.skepVolume(t, "failover", uploads)
+	s.wantNote(t, "db.1", note)
+	must(t, contains(s.docker(t, "exec", "db.1", "tiny", "cat", "/uploads/file"), "picture"))
+	s.boot(t, s.n2)
+	s.waitForNode(t, s.n2, "ready")
+	s.waitForCopies(t, "data", "n3 current", "n2 given-up")
+}
