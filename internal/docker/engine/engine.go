@@ -339,7 +339,7 @@ func (e *Engine) waitForProbe(ctx context.Context, again *backoff.Backoff) bool 
 	if failures == 0 {
 		interval := time.Duration(e.probeInterval.Load())
 		began := time.Now()
-		if !e.waitRetry(ctx, interval*3/4+rand.N(interval/2+1)) {
+		if !e.waitRetry(ctx, alignToGrid(began, interval*3/4+rand.N(interval/2+1))) {
 			return false
 		}
 		// Keep a minimum distance to the previous probe, however many requests fail.
@@ -350,6 +350,19 @@ func (e *Engine) waitForProbe(ctx context.Context, again *backoff.Backoff) bool 
 		again.Reset()
 	}
 	return again.Wait(ctx) == nil
+}
+
+// probeGrid is the grid to which probes are aligned, so that a process with many engines wakes up
+// once for all probes that are due.
+const probeGrid = 50 * time.Millisecond
+
+// alignToGrid shortens d so that it ends on a multiple of probeGrid. Intervals shorter than ten times that are
+// returned unchanged.
+func alignToGrid(began time.Time, d time.Duration) time.Duration {
+	if d < 10*probeGrid {
+		return d
+	}
+	return d - time.Duration(began.Add(d).UnixNano())%probeGrid
 }
 
 // probe checks the engine's health and updates its state.
