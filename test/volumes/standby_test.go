@@ -31,7 +31,8 @@ func TestLostDisks_loseMinutes(t *testing.T) {
 	step(t, "from the standby", func(t *testing.T) {
 		safe := db.rows()
 		s.waitForStandby(t, "shop_data", s.n3, time.Now())
-		eventually(t, func() error { return labtest.Get(s.n3.Host(), "/images/"+postgresImage+"/json", nil) })
+		id := s.dockerAt(t, s.n2.Host(), "images", "--quiet", postgresImage)
+		eventually(t, func() error { return labtest.Get(s.n3.Host(), "/images/"+id+"/json", nil) })
 		s.powerOff(t, s.n2)
 		must(t, os.RemoveAll(s.n2.volumeDir("shop_data")))
 		s.waitForReason(t, "db", "continue on n3 with the data of 20", "skep volume failover shop_data")

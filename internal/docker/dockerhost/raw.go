@@ -4,15 +4,48 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"time"
 
 	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 // RawClient returns a client for requests that Docker's API does not have. It connects like api, whatever
 // the host in the address of a request.
 func RawClient(api *client.Client) *http.Client {
 	dial := api.Dialer()
-	return &http.Client{Transport: &http.Transport{
-		DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
-	}}
+	connect := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		conn, err := dial(ctx)
+		if err != nil {
+			return nil, err
+		}
+		closed, markClosed := context.WithCancel(context.WithoutCancel(ctx))
+		return patientConn{conn, closed, markClosed}, nil
+	}
+	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: connect}}
+}
+
+// refusalGrace is how long a response may take to be read after a write has failed.
+const refusalGrace = 5 * time.Second
+
+// patientConn delays the error of a write. A server that refuses an upload closes the connection, and package http
+// would report a broken pipe in place of its response.
+type patientConn struct {
+	net.Conn
+	closed     context.Context
+	markClosed context.CancelFunc
+}
+
+func (c patientConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if err != nil {
+		_ = backoff.Sleep(c.closed, refusalGrace) // the error of the write counts
+	}
+	return n, err
+}
+
+func (c patientConn) Close() error {
+	c.markClosed()
+	return c.Conn.Close()
 }

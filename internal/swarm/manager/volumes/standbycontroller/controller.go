@@ -23,11 +23,10 @@ import (
 const (
 	// planInterval is the time between two looks at the store.
 	planInterval = 500 * time.Millisecond
-	// After a failure, a standby rests for restFactor times as long as the attempt took, within minRest and maxRest. So
-	// rounds that reach the limit of the freeze do not follow each other.
+	// After a failure, a standby rests for restFactor times as long as the attempt took, but no longer than its interval,
+	// and at least for minRest. So rounds that reach the limit of the freeze do not follow each other.
 	restFactor = 10
 	minRest    = 5 * time.Second
-	maxRest    = 15 * time.Minute
 	// maxReason limits the stored reason of a failure, which may quote a node.
 	maxReason = 1000
 )
@@ -88,9 +87,9 @@ func (c Controller) start(ctx context.Context, goroutines *sync.WaitGroup, s ste
 	goroutines.Go(func() {
 		defer close(j.done)
 		defer cancel()
-		began, carryOut := time.Now(), c.end
+		began, carryOut, maxRest := time.Now(), c.end, time.Hour
 		if s.action == renew {
-			carryOut = c.renew
+			carryOut, maxRest = c.renew, s.protection.Interval
 		}
 		err := carryOut(ctx, s)
 		if err == nil || ctx.Err() != nil {
@@ -100,7 +99,7 @@ func (c Controller) start(ctx context.Context, goroutines *sync.WaitGroup, s ste
 			c.Logger.Warn("work on a standby has failed; retrying",
 				"volumes", s.standby.Volumes(), "node", s.standby.Node.String(), "err", err)
 		}
-		_ = backoff.Sleep(ctx, min(max(restFactor*time.Since(began), minRest), maxRest)) // the job ends either way
+		_ = backoff.Sleep(ctx, max(min(restFactor*time.Since(began), maxRest), minRest)) // the job ends either way
 	})
 	return j
 }
@@ -156,7 +155,7 @@ func (c Controller) end(ctx context.Context, s step) (err error) {
 			return volumes.PutStandby(tx, &localvolume.Standby{ID: s.standby.ID, Node: s.standby.Node})
 		}
 	case remove:
-		err = cmp.Or(c.checkHomes(ctx, s.standby), ctx.Err())
+		err = c.checkHomes(ctx, s.standby)
 		if err == nil {
 			err = c.Engines.RemoveStandby(ctx, s.standby)
 		}

@@ -27,8 +27,9 @@ type disk struct {
 	tokens  map[string]string // by volume; nil on a node that keeps none
 	staged  map[string]string // by volume and attempt
 
-	standbys   map[string]map[string]string // contents by ID and volume
-	lacksImage bool
+	standbys     map[string]map[string]string // contents by ID and volume
+	lacksImage   bool
+	livePassTime time.Duration
 }
 
 func (d *disk) remove(volume string) {
@@ -36,7 +37,7 @@ func (d *disk) remove(volume string) {
 	delete(d.tokens, volume)
 }
 
-// engines implements localvolume.Engines in memory. A copy takes copyTime.
+// engines implements localvolume.Engines in memory. The last pass of a copy takes copyTime.
 type engines struct {
 	mu      sync.Mutex
 	disks   map[string]*disk
@@ -144,12 +145,16 @@ func (e *engines) ProvideImage(_ context.Context, node string, _ *swarmv1.Servic
 
 func (e *engines) Copy(ctx context.Context, volume, from, to string, pass localvolume.Pass, progress func(int64)) error {
 	var content string
-	if err := e.on(from, func(d *disk) { content = d.volumes[volume] }); err != nil {
+	var livePassTime time.Duration
+	if err := e.on(from, func(d *disk) { content, livePassTime = d.volumes[volume], d.livePassTime }); err != nil {
 		return err
 	}
 	progress(1)
 	if err := e.on(to, func(d *disk) { d.staged[volume+pass.Attempt] = content }); err != nil {
 		return &localvolume.TargetError{Err: err}
+	}
+	if pass.Live {
+		return backoff.Sleep(ctx, livePassTime)
 	}
 	return backoff.Sleep(ctx, copyTime)
 }

@@ -172,6 +172,7 @@ func TestMove_stopsTheWriterOnlyWhenTheTargetIsPrepared(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.database("n1")
 		s.engines.change("n2", func(d *disk) { d.lacksImage = true })
+		s.engines.change("n1", func(d *disk) { d.livePassTime = copyTime })
 		writer := s.wanted("db")[0].GetId()
 		for _, target := range []string{"n2", "n3"} {
 			err := s.startMove(volumes.MoveRequest{Volume: "data", To: target})
