@@ -167,6 +167,9 @@ func (c volumeClient) importTar(ctx context.Context, name, node string, in io.Re
 		return err
 	}
 	progress.Printf("Imported %s on %s.", name, result.Node)
+	if result.New && result.Older == "" {
+		progress.Printf("The volume is new: no service has had data under this name.")
+	}
 	if result.Older != "" {
 		progress.Printf("The former data stays there as the volume %s.", result.Older)
 	}

@@ -32,7 +32,7 @@ The swarm copies the image and the data to NODE (a hostname or an ID) while the 
 It then stops them, copies what has changed, and starts them there. Other volumes that
 they write to move along. If a step fails, the move is undone and the exit status is 1.
 The source stays as an older copy until you remove it. Directories are not moved: stop
-their services, copy them, and run skep volume use.
+their services, export them, and import them with --node.
 
 The managers carry the move out, so it continues if this command is interrupted. Run the
 command again to follow it.

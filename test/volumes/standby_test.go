@@ -3,6 +3,7 @@
 package volumes_test
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -89,6 +90,15 @@ func (s *swarm) daemonPID(t *testing.T, n *node) int {
 	return pid
 }
 
+// waitForFile waits until db.1 runs, and sees a text in a file. docker exec fails during a freeze.
+func (s *swarm) waitForFile(t *testing.T, path, text string) {
+	t.Helper()
+	eventually(t, func() error {
+		out, err := s.cli.Output(s.manager.api, s.dir, "exec", "db.1", "tiny", "cat", path)
+		return errors.Join(err, contains(out, text))
+	})
+}
+
 // stopped calls do while the skep of a node is suspended.
 func (s *swarm) stopped(t *testing.T, n *node, do func()) {
 	t.Helper()
@@ -103,7 +113,8 @@ func TestStandby_survivesFaults(t *testing.T) {
 	t.Parallel()
 	s := newSwarm(t, "worker")
 	s.docker(t, "swarm", "update", "--dispatcher-heartbeat", "30s")
-	s.createOn(t, s.n2, "db", "data", "--label", "skep.standby=1s", "--constraint", "node.hostname!=n1")
+	s.createOn(t, s.n2, "db", "data", "--constraint", "node.hostname!=n1")
+	s.update(t, "db", "--label-add", "skep.standby=1s")
 	s.waitForStandby(t, "data", s.n3, time.Now())
 	for _, cut := range []struct {
 		victim *node
@@ -118,7 +129,8 @@ func TestStandby_survivesFaults(t *testing.T) {
 		s.wantWholeStandby(t, name, false)
 		s.boot(t, cut.victim)
 		s.waitForStandby(t, "data", s.n3, time.Now())
-		s.wantWholeStandby(t, name, true)
+		s.stopped(t, s.n3, func() { s.wantWholeStandby(t, name, true) })
+		s.waitForFile(t, "/data/note", note)
 		if now := s.running(t, "db.1"); now.Name != writer.Name && cut.victim != s.n2 {
 			t.Fatalf("the power cut of %s has replaced the writer", cut.victim.Name)
 		}
@@ -132,7 +144,7 @@ func TestStandby_survivesFaults(t *testing.T) {
 			s.run(t, full.node, "sh", "-ec", `cd $0; mount -t tmpfs -o size=400m small $0; cp -a . $0; cat /dev/zero >$0/filler || :`, full.dir)
 		})
 		eventually(t, func() error { return contains(s.skepVolume(t, "ls"), "room") })
-		s.wantNote(t, "db.1", note)
+		s.waitForFile(t, "/data/note", note)
 		must(t, contains(s.run(t, s.n3, "sh", "-c", "cat $0/*/current/0/tree/note", s.n3.standbys()), note))
 		s.run(t, full.node, "rm", "-f", full.dir+"/filler")
 		s.waitForStandby(t, "data", s.n3, time.Now())
@@ -246,12 +258,14 @@ func TestImport_isWholeOrNothing(t *testing.T) {
 		s.run(t, n, "mount", "-t", "tmpfs", "own", "/mnt")
 	}
 	s.run(t, s.n2, "sh", "-c", "mkdir $0 && echo picture >$0/file", uploads)
-	s.createOn(t, s.n2, "db", "data", "--label", "skep.standby=1s", "--mount", "type=bind,dst=/uploads,src="+uploads)
+	s.createOn(t, s.n2, "db", "data", "--mount", "type=bind,dst=/uploads,src="+uploads)
+	s.update(t, "db", "--label-add", "skep.standby=1s")
+	s.waitForStandby(t, uploads, s.n3, time.Now())
 	writePayload(t, s.n2.volumeDir("data"), 4, 8<<20)
 	s.waitForStandby(t, "data", s.n3, time.Now())
 	must(t, contains(s.shell(t, dir, "skep volume export -o data.tar data 2>&1"), "from n2", "other volumes"))
 	must(t, contains(s.shell(t, dir, "skep volume export $1 | tar -xO ./file", uploads), "picture"))
-	s.docker(t, "exec", "db.1", "tiny", "write", "/data/note", "later")
+	s.fill(t, s.n2, "data", "later")
 	refused("skep volume import -i data.tar data", "docker service scale db=0")
 	s.docker(t, "service", "scale", "--detach", "db=0")
 	eventually(t, func() error {
@@ -269,15 +283,15 @@ func TestImport_isWholeOrNothing(t *testing.T) {
 	must(t, contains(s.shell(t, dir, "skep volume export $1 | tar -xO ./note", older), "later"))
 	s.wantListed(t, "older (data of")
 	s.docker(t, "service", "scale", "--detach", "db=1")
-	s.wantNote(t, "db.1", note)
+	s.waitForFile(t, "/data/note", note)
 
 	s.waitForStandby(t, "data", s.n3, time.Now())
 	refused(fmt.Sprintf("skep volume export data | { head -c 1; kill -9 %d; cat; } >/dev/null", s.daemonPID(t, s.n2)), "broken off")
 	s.powerOff(t, s.n2)
 	s.waitForReason(t, "db", "skep volume failover")
 	s.skepVolume(t, "failover", uploads)
-	s.wantNote(t, "db.1", note)
-	must(t, contains(s.docker(t, "exec", "db.1", "tiny", "cat", "/uploads/file"), "picture"))
+	s.waitForFile(t, "/data/note", note)
+	s.waitForFile(t, "/uploads/file", "picture")
 	s.boot(t, s.n2)
 	s.waitForNode(t, s.n2, "ready")
 	s.waitForCopies(t, "data", "n3 current", "n2 given-up")

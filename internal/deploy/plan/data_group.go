@@ -191,6 +191,10 @@ func (p *planner) checkUpload(d *piece, n swarm.Node) {
 // neither the node of a project, nor directories that contain each other. It moves no service of an earlier release.
 func (g *group) pin(d *piece, node string) {
 	isNested := slices.ContainsFunc(g.pieces, func(other *piece) bool { return other != d && overlap(d.Name, other.Name) })
+	hasStandby := slices.ContainsFunc(d.users, func(u *user) bool { return u.Spec.Labels[skeplabel.Standby] != "" })
+	if hasStandby && d.isWritten && !isNested {
+		return // its record keeps them there until a failover
+	}
 	for _, u := range d.users {
 		wasPinned := u.old != nil && u.old.Spec.Labels[pinnedLabel] != ""
 		if d.projectNode != "" || (isNested && (wasPinned || !u.had(d.Name))) {

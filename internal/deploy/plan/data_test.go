@@ -188,6 +188,13 @@ func TestNew_keepsAProjectOnItsNode(t *testing.T) {
 	m.want(file, "shop_a has /srv/shop/data:/data /home/me/keys:/keys ", "shop_b has /srv/shop/data/dump:/dump")
 }
 
+func TestNew_letsADirectoryWithAStandbyLeaveTheProjectsNode(t *testing.T) {
+	file := web("volumes: ['./data:/data'], deploy: {labels: {skep.standby: 5m}}")
+	m := newMachines(t, nil).onNode("n2").want(file, "/data,create=true []", "is new, and starts empty on n2").apply("n2")
+	m.record("/srv/shop/data", "n3", "shop_web")
+	m.want(file, "/data,create=true []", "/srv/shop/data is on n3")
+}
+
 func TestNew_followsADirectoryThatAUserHasMoved(t *testing.T) {
 	file := mounting("./data:/data")
 	m := newMachines(t, nil).onNode("n1").want(file).apply("n1")

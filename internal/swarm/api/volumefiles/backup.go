@@ -106,6 +106,7 @@ func (s Router) importTar(w http.ResponseWriter, r *http.Request, vars map[strin
 			return nil, err
 		}
 		result := volumestatus.Imported{Node: volumestatus.Node{ID: to.ID, Hostname: to.Hostname}}
+		result.New = record.State == localvolume.New && record.Node.ID == ""
 		if record.Node.ID != to.ID {
 			result.FormerHome = record.Node.String()
 		}

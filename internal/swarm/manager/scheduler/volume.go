@@ -160,8 +160,11 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 	record, home := site.Record, site.Record.Node
 	service := t.GetServiceAnnotations().GetName()
 	move := "move the data: " + moveCommand(record, "NODE")
-	leave := "start without the data: skep volume give-up " + strings.Join(site.Volumes, " ")
-	leave = volumes.LastResort(view, leave, site.Volumes...)
+	unprotected := slices.DeleteFunc(slices.Clone(site.Volumes), func(name string) bool {
+		return volumes.StandbyOf(view, name) != nil
+	})
+	leave := "start without the data: skep volume give-up " + strings.Join(unprotected, " ")
+	leave = volumes.LastResort(view, leave, record.Name)
 	separate := record.SeparateCopy(service)
 	if separate != nil {
 		home = separate.Node

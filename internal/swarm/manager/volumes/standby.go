@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"time"
@@ -109,18 +110,16 @@ func DescribeStandby(v *store.View, s *localvolume.Standby) *volumestatus.Standb
 	}
 }
 
-// LastResort returns the way out if the data of some volumes is lost: their standby, or else otherwise.
-func LastResort(v *store.View, otherwise string, names ...string) string {
-	for _, name := range names {
-		if s := StandbyOf(v, name); s != nil {
-			return DescribeStandby(v, s).Offer(name)
-		}
-	}
-	return otherwise
+// LastResort returns the way out if the data of a volume is lost: its standby, or else otherwise.
+func LastResort(v *store.View, otherwise, volume string) string {
+	return cmp.Or(DescribeStandby(v, StandbyOf(v, volume)).Offer(volume), otherwise)
 }
 
 // CheckFailover returns the standby of a volume, or the reason why it cannot become the current data now.
 func CheckFailover(v *store.View, volume string) (*localvolume.Standby, error) {
+	if Get(v, volume) == nil {
+		return nil, errUnknown(volume)
+	}
 	s := StandbyOf(v, volume)
 	if s == nil {
 		return nil, unmet("volume %s has no standby with a complete copy; see skep volume ls", volume)

@@ -35,6 +35,8 @@ type Imported struct {
 	Node Node
 	// Older is the volume on Node that has the former data, if there was any.
 	Older string `json:",omitempty"`
+	// New is set if the swarm knew no volume of that name.
+	New bool `json:",omitempty"`
 	// FormerHome is set if the volume had another home.
 	FormerHome string `json:",omitempty"`
 }

@@ -112,6 +112,19 @@ func TestStandby_becomesCurrentOnlyAtTheUsersWord(t *testing.T) {
 	})
 }
 
+func TestStandby_isOfferedOnlyForItsOwnVolumes(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1", withStandby())
+		s.deploy("reports", mounting("output", "data:ro"))
+		s.wantRunning("reports", "n1")
+		s.setUp("n1", false)
+		s.wantWaiting("reports")
+		if got := s.wanted("reports")[0].GetStatus().GetErr(); !strings.HasSuffix(got, "skep volume give-up output") {
+			s.Errorf("it %s", got)
+		}
+	})
+}
+
 func TestStandby_changesItsNodeOnlyWhenStale(t *testing.T) {
 	for why, fail := range map[string]func(*swarm, bool){
 		"n2 is down":       func(s *swarm, fails bool) { s.setUp("n2", !fails) },
