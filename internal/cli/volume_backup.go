@@ -189,7 +189,7 @@ func newVolumeFailoverCommand() *cobra.Command {
 Use it if the home of the data is lost. The standby that the label skep.standby has kept
 becomes the current copy, for all volumes of the replica, and the replica starts there.
 It lacks what was written after its time, which skep volume ls shows. If the old home
-returns, its data is an older copy. The command is refused while a task writes to the data.
+returns, its data is an older copy. The command is refused while the home has the data.
 
 ` + APIHelp,
 		Example: `  skep volume failover shop_data`,

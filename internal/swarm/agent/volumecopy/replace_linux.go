@@ -134,7 +134,8 @@ func (r *replacement) commit(ctx context.Context) (older string, err error) {
 		return "", r.fill(ctx, v, r.Dir, r.labels)
 	}
 	aside := v
-	for at := time.Now(); err == nil && aside.exists; at = at.Add(time.Second) {
+	former, err := archive.Measure(ctx, v.dataDir(), func(archive.Size) bool { return false })
+	for at := time.Unix(0, former.LastChange); err == nil && aside.exists; at = at.Add(time.Second) {
 		aside, err = r.find(ctx, localvolume.OlderName(r.name, at))
 	}
 	// The new data passes through the other volume, so that the former data is never in a staging directory.

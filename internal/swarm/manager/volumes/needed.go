@@ -10,13 +10,18 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/volumespec"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/template"
 )
 
 // IsNeeded reports whether a prune must keep a volume on a node: it is being moved, its record may be outdated, or a
 // service names it in its current or previous version, or in a task. That holds for each copy.
+// Data that an import or a standby has left under an older name may be the last good copy, and is always kept.
 func IsNeeded(v *store.View, nodeID, volume string) bool {
+	if !localvolume.OlderSince(volume).IsZero() {
+		return true
+	}
 	volume = cmp.Or(volumespec.Original(volume), volume)
 	if r := Get(v, volume); r != nil && (r.Move != nil || r.Unverified) {
 		return true

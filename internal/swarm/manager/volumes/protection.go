@@ -62,7 +62,7 @@ func Protections(v *store.View) (all []*Protection) {
 
 func (p *Protection) claim(v *store.View, s *localvolume.Standby) bool {
 	isCopied := func(r *localvolume.Record) bool { return s.Tokens[r.Name] != "" }
-	if s.Node.ID == p.Home().ID || !slices.ContainsFunc(p.Records, isCopied) || IsAbandoned(v, s) {
+	if s.Node.ID == p.Home().ID || !slices.ContainsFunc(p.Records, isCopied) || len(Abandoned(v, s)) > 0 {
 		return false
 	}
 	p.Standbys = append(p.Standbys, s)

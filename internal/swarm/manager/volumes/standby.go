@@ -60,15 +60,16 @@ func retokenStandbys(tx *store.Tx, r *localvolume.Record, token string) error {
 	return nil
 }
 
-// IsAbandoned reports whether a standby has data that a user has given up, or replaced by another copy.
-func IsAbandoned(v *store.View, s *localvolume.Standby) bool {
+// Abandoned returns the tokens in a standby of the data that a user has given up, or replaced by another copy.
+func Abandoned(v *store.View, s *localvolume.Standby) map[string]string {
+	tokens := map[string]string{}
 	for name, token := range s.Tokens {
 		r := Get(v, name)
 		if r == nil || r.NeverHadHome() || r.State == localvolume.GivenUp || (r.Token != "" && r.Token != token) {
-			return true
+			tokens[name] = token
 		}
 	}
-	return false
+	return tokens
 }
 
 // WhyUnreadable says why the current data of some volumes is not certainly at hand, or returns "". Their standbys may
@@ -92,7 +93,7 @@ func WhyUnreadable(v *store.View, names []string) string {
 // StandbyOf returns the standby with the newest data of a volume, or nil.
 func StandbyOf(v *store.View, volume string) *localvolume.Standby {
 	for _, s := range Standbys(v) {
-		if s.Tokens[volume] != "" && !s.Time.IsZero() && !IsAbandoned(v, s) {
+		if s.Tokens[volume] != "" && !s.Time.IsZero() && len(Abandoned(v, s)) == 0 {
 			return s
 		}
 	}
@@ -127,9 +128,13 @@ func CheckFailover(v *store.View, volume string) (*localvolume.Standby, error) {
 	if tasks.NodeDown(v.Nodes.Get(s.Node.ID)) {
 		return nil, unmet("the standby of volume %s is on %s, which is down", volume, s.Node)
 	}
+	if WhyUnreadable(v, s.Volumes()) == "" {
+		return nil, unmet("%s is up, and has newer data than the standby; skep volume move %s %s loses none of it. "+
+			"If its disk is broken, shut the machine down first", Get(v, volume).Node, volume, s.Node)
+	}
 	for name := range s.Tokens {
 		if err := CheckIdle(v, Get(v, name), ""); err != nil {
-			return nil, unmet("%v. If its home works, skep volume move loses no data", err)
+			return nil, err
 		}
 	}
 	return s, nil

@@ -89,7 +89,7 @@ func MayAffect(e store.Event) bool {
 	case *swarmv1.Task:
 		return localvolume.MayHaveMounts(o)
 	case *swarmv1.Resource:
-		return localvolume.IsRecord(o)
+		return localvolume.IsRecord(o) || o.GetKind() == localvolume.StandbyKind
 	case *swarmv1.Service, *swarmv1.Node:
 		return true
 	}

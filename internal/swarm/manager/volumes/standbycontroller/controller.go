@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -150,10 +151,11 @@ func (c Controller) end(ctx context.Context, s step) (err error) {
 	write := func(tx *store.Tx) error { return volumes.DeleteStandby(tx, s.standby) }
 	switch s.action {
 	case setAside:
-		_, err = c.Engines.InstallStandby(ctx, s.standby, true)
-		write = func(tx *store.Tx) error {
-			return volumes.PutStandby(tx, &localvolume.Standby{ID: s.standby.ID, Node: s.standby.Node})
-		}
+		part, rest := *s.standby, *s.standby
+		part.Tokens, rest.Tokens = s.abandoned, maps.Clone(rest.Tokens)
+		maps.DeleteFunc(rest.Tokens, func(name, _ string) bool { return s.abandoned[name] != "" })
+		_, err = c.Engines.InstallStandby(ctx, &part, true)
+		write = func(tx *store.Tx) error { return volumes.PutStandby(tx, &rest) }
 	case remove:
 		err = c.checkHomes(ctx, s.standby)
 		if err == nil {

@@ -17,7 +17,7 @@ type action int
 const (
 	create   action = iota + 1 // store its record, before it has files
 	renew                      // make a round, when one is due
-	setAside                   // turn it into older copies, and then remove it
+	setAside                   // turn its abandoned volumes into older copies
 	remove                     // remove its files, and then its record
 	forget                     // remove its record, because its node has left the swarm
 )
@@ -26,6 +26,7 @@ type step struct {
 	action     action
 	standby    *localvolume.Standby
 	protection *volumes.Protection // for create and renew
+	abandoned  map[string]string   // for setAside
 }
 
 // plan returns at most one step for each standby. It is PURE.
@@ -38,20 +39,20 @@ func plan(v *store.View, now time.Time) (steps []step) {
 			wanted[s.ID] = s == next || !isComplete
 		}
 		if next != nil && next.ID == "" {
-			steps = append(steps, step{create, next, p})
+			steps = append(steps, step{action: create, standby: next, protection: p})
 		} else if next != nil {
-			steps = append(steps, step{renew, next, p})
+			steps = append(steps, step{action: renew, standby: next, protection: p})
 		}
 	}
 	for _, s := range volumes.Standbys(v) {
-		n, isAbandoned := v.Nodes.Get(s.Node.ID), volumes.IsAbandoned(v, s)
+		n, abandoned := v.Nodes.Get(s.Node.ID), volumes.Abandoned(v, s)
 		switch {
-		case wanted[s.ID], !isAbandoned && volumes.WhyUnreadable(v, s.Volumes()) != "":
+		case wanted[s.ID], len(abandoned) == 0 && volumes.WhyUnreadable(v, s.Volumes()) != "":
 		case n == nil:
 			steps = append(steps, step{action: forget, standby: s})
 		case tasks.NodeDown(n):
-		case isAbandoned:
-			steps = append(steps, step{action: setAside, standby: s})
+		case len(abandoned) > 0:
+			steps = append(steps, step{action: setAside, standby: s, abandoned: abandoned})
 		default:
 			steps = append(steps, step{action: remove, standby: s})
 		}

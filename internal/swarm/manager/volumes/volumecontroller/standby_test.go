@@ -46,7 +46,8 @@ func (e *engines) RenewStandby(ctx context.Context, s *localvolume.Standby, home
 func (e *engines) InstallStandby(_ context.Context, s *localvolume.Standby, asOlder bool) (time.Time, error) {
 	defer e.changed.Notify()
 	return s.Time, e.on(s.Node.ID, func(d *disk) {
-		for name, content := range d.standbys[s.ID] {
+		for name := range s.Tokens {
+			content := d.standbys[s.ID][name]
 			if asOlder {
 				name += ".older"
 			}
@@ -121,6 +122,24 @@ func TestStandby_isOfferedOnlyForItsOwnVolumes(t *testing.T) {
 		s.wantWaiting("reports")
 		if got := s.wanted("reports")[0].GetStatus().GetErr(); !strings.HasSuffix(got, "skep volume give-up output") {
 			s.Errorf("it %s", got)
+		}
+	})
+}
+
+func TestStandby_keepsItsOtherVolumesIfOneIsGivenUp(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.fill("n1", "cache", "pages")
+		s.database("n1", mounting("cache"), withStandby())
+		s.setUp("n1", false)
+		s.wantWaiting("db")
+		s.do(func(tx *store.Tx) error { return volumes.GiveUp(tx, "cache", time.Now()) })
+		s.wantWaiting("db", "skep volume failover data")
+		if err := s.failOver(); err != nil || s.content("n2", "cache.older") != "pages" {
+			s.Fatalf("failover: %v; the older copy has %q", err, s.content("n2", "cache.older"))
+		}
+		s.wantRunning("db", "n2")
+		if !volumes.IsNeeded(s.store.View(), "n2", localvolume.OlderName("cache", time.Now())) {
+			s.Error("a prune would remove the older copy")
 		}
 	})
 }
