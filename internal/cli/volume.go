@@ -183,7 +183,7 @@ func (c *extensionClient) open(
 	if resp.StatusCode < http.StatusMultipleChoices {
 		return resp, nil
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close()
 	var refusal struct{ Message string }
 	err = json.NewDecoder(io.LimitReader(resp.Body, maxVolumeResponse)).Decode(&refusal)
 	if err != nil || refusal.Message == "page not found" {

@@ -67,7 +67,7 @@ func replaceFile(path string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) //nolint:errcheck // it is gone after the rename
+	defer os.Remove(f.Name())
 	if err := cmp.Or(write(f), f.Sync(), f.Close()); err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (c volumeClient) export(ctx context.Context, names []string, out, messages 
 	if err != nil {
 		return err
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
+	defer resp.Body.Close()
 	var export volumestatus.Export
 	if err := json.Unmarshal([]byte(resp.Header.Get(volumestatus.ExportHeader)), &export); err != nil {
 		return fmt.Errorf("decode the manager's response: %w", err)
@@ -134,7 +134,7 @@ NAME may be the path of a directory, which must be empty or missing on that node
 				if err != nil {
 					return err
 				}
-				defer f.Close() //nolint:errcheck // it was only read
+				defer f.Close()
 				in = f
 			}
 			if volumetext.IsTerminal(in) {

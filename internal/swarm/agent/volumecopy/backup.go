@@ -40,7 +40,7 @@ func (n Node) Export(ctx context.Context, tokens map[string]string, begin func(v
 	if err != nil {
 		return explainUnsupported(err)
 	}
-	defer conn.Close()                                                                            //nolint:errcheck // the response has been read
+	defer conn.Close()
 	resp, err := conn.roundTrip(newRequest(http.MethodPost, anyName, opTar, tokensQuery(tokens))) //nolint:bodyclose // see call
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), explainUnsupported(err))

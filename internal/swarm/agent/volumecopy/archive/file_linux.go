@@ -97,7 +97,7 @@ func (f file) openRegular(mode int) (int, error) {
 	if err != nil {
 		return notOpen, err
 	}
-	defer unix.Close(fd) //nolint:errcheck // it was not written to
+	defer unix.Close(fd)
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil || kindOf(st.Mode) != unix.S_IFREG {
 		return notOpen, unix.ESTALE

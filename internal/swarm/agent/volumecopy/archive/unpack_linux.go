@@ -61,7 +61,7 @@ func (u *unpacker) unpack(h *tar.Header, content io.Reader, finish func(file) er
 	if err != nil {
 		return errors.Join(invalid("its directory must come before it"), err)
 	}
-	defer parent.Close() //nolint:errcheck // it was only read
+	defer parent.Close()
 	f := file{dir: int(parent.Fd()), name: path.Base(name), fd: notOpen}
 	var before unix.Stat_t
 	u.room.fd = f.dir
