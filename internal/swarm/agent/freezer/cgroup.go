@@ -1,6 +1,7 @@
 package freezer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,19 +50,28 @@ func cgroupOf(c Container) (cgroup, error) {
 	return cgroup{}, errors.New("skep daemon does not see its cgroup")
 }
 
-// freeze blocks until all processes have stopped. Version 1 may miss one that forks meanwhile, so it asks repeatedly.
+// freeze blocks until all processes have stopped. With version 1, a process that executes a program may wait forever
+// for its own frozen threads. So each attempt that fails ends with a thaw, and the next one may take twice as long.
 func (g cgroup) freeze(ctx context.Context) error {
-	for {
-		if err := g.set(g.Frozen); err != nil || g.isFrozen() {
-			return err
+	const poll, firstAttempt = time.Millisecond, 20 * time.Millisecond
+	for attempt := firstAttempt; ; attempt *= 2 {
+		err := g.set(g.Frozen)
+		for began := time.Now(); err == nil && time.Since(began) < attempt; err = backoff.Sleep(ctx, poll) {
+			if g.isFrozen() {
+				return nil
+			}
 		}
-		if err := backoff.Sleep(ctx, time.Millisecond); err != nil {
-			return err
-		}
-		if _, err := os.Stat(g.Control); err != nil {
+		_, gone := os.Stat(g.Control)
+		if err := cmp.Or(err, gone, g.set(g.Thawed), backoff.Sleep(ctx, firstAttempt)); err != nil {
 			return err
 		}
 	}
+}
+
+// isThawed reports whether the freeze was ended. Unlike isFrozen, it is not affected by a process that joins the cgroup.
+func (g cgroup) isThawed() bool {
+	value, err := os.ReadFile(g.Control)
+	return err != nil || strings.TrimSpace(string(value)) == g.Thawed
 }
 
 func (g cgroup) isFrozen() bool {

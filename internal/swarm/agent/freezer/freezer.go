@@ -98,7 +98,7 @@ func (f *Freezer) While(
 		err = work(ctx)
 	}
 	for id, group := range current.Cgroups {
-		if err == nil && !group.isFrozen() {
+		if err == nil && group.isThawed() {
 			err = fmt.Errorf("container %.12s has not stayed frozen", id)
 		}
 	}

@@ -7,11 +7,21 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/skep/skep/internal/lib/randomid"
 )
+
+// TestMain also is a program in a container. It has threads, and keeps executing itself, as runc does once for each
+// health check.
+func TestMain(m *testing.M) {
+	if os.Args[len(os.Args)-1] == "container" {
+		panic(syscall.Exec("/proc/self/exe", os.Args, nil))
+	}
+	os.Exit(m.Run())
+}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -77,7 +87,7 @@ func TestWhile_freezesAndRemembersWhen(t *testing.T) {
 
 func TestWhile_thawsAtTheLimitWhileTheWorkGoesOn(t *testing.T) {
 	withProcess(t, func(f *Freezer, containers []Container, group cgroup) {
-		f.limit = time.Second
+		f.limit = 2 * time.Second
 		_, err := f.While(t.Context(), containers, func(ctx context.Context) error {
 			if <-ctx.Done(); group.isFrozen() {
 				t.Error("the watchdog has not thawed it")
@@ -102,5 +112,18 @@ func TestFreeze_endsWithItsProcessOrWithTheNextOne(t *testing.T) {
 		must(t, group.freeze(t.Context()))
 		_, err = New(f.record)
 		must(t, err)
+	})
+}
+
+func TestWhile_freezesAProgramThatIsStarting(t *testing.T) {
+	withProcess(t, func(f *Freezer, containers []Container, group cgroup) {
+		const join = `echo $$ >"$1/init/cgroup.procs" && exec "$0" container`
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", join, os.Args[0], filepath.Dir(group.Control))
+		must(t, cmd.Start())
+		defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
+		for range 200 {
+			_, err := f.While(t.Context(), containers, func(context.Context) error { return nil })
+			must(t, err)
+		}
 	})
 }
