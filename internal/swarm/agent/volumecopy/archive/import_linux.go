@@ -91,7 +91,7 @@ func (in *importer) add(h *tar.Header, content io.Reader, wantSum string) error 
 		}
 		if len(names) > 1 && !slices.Contains(names, in.name) {
 			return invalid("the archive has the volumes %.300s; import one of these. For another name, unpack it as "+
-"root, and import the output of tar -cC VOLUME .", strings.Join(names, ", "))
+				"root, and import the output of tar -cC VOLUME .", strings.Join(names, ", "))
 		}
 		if len(names) > 1 {
 			in.prefix = strings.TrimPrefix(in.name, "/") + "/"
