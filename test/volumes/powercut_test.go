@@ -33,11 +33,11 @@ type powerCut struct {
 func TestMove_survivesPowerCuts(t *testing.T) {
 	t.Parallel()
 	s := newSwarm(t, "manager")
-	const copying, stopping = localvolume.Copying, localvolume.Stopping
+	const checking, copying, stopping = localvolume.Checking, localvolume.Copying, localvolume.Stopping
 	for i, cut := range []powerCut{
 		{name: "source", source: 1, target: 2, victim: 1, phase: copying},
-		{name: "target", source: 1, target: 2, victim: 2, phase: copying},
-		{name: "leader", source: 1, target: 2, victim: 0, phase: copying},
+		{name: "target", source: 1, target: 2, victim: 2, phase: checking},
+		{name: "leader", source: 1, target: 2, victim: 0, phase: checking},
 		{name: "source, which leads", source: 0, target: 1, victim: 0, phase: copying, quick: true},
 		{name: "target, which leads", source: 1, target: 0, victim: 0, phase: copying, quick: true},
 		{name: "source", source: 1, target: 2, victim: 1, phase: stopping, quick: true},
@@ -62,6 +62,10 @@ func (s *swarm) testPowerCut(t *testing.T, name string, cut powerCut) {
 	writePayload(t, source.volumeDir(name), 64, 8<<20)
 	want := checksums(t, source.volumeDir(name))
 
+	if cut.phase == localvolume.Copying { // or else nearly all data is copied before that phase
+		s.docker(t, "service", "scale", "--detach", name+"=0")
+		s.waitUntilStopped(t, name+".1")
+	}
 	s.skepVolume(t, "move", "--detach", name, target.Name)
 	s.waitForPhase(t, name, cut.phase, target)
 	s.powerOff(t, victim)
@@ -77,6 +81,10 @@ func (s *swarm) testPowerCut(t *testing.T, name string, cut powerCut) {
 		s.boot(t, victim)
 	}
 
+	eventually(t, func() error {
+		_, err := s.cli.Output(s.manager.api, s.dir, "service", "scale", "--detach", name+"=1")
+		return err
+	})
 	current, copies := source, []string{source.Name + " current"}
 	if v.LastMove.Error == "" {
 		current, copies = target, []string{target.Name + " current", source.Name + " moved"}
@@ -142,7 +150,7 @@ func (s *swarm) leaderFirst(t *testing.T) []*node {
 	return managers
 }
 
-// waitForPhase waits until a move is in a phase. For Copying, it waits until files have reached the target.
+// waitForPhase waits until a move is in a phase. If that copies data, it waits for files on the target.
 func (s *swarm) waitForPhase(t *testing.T, volume string, phase localvolume.MovePhase, target *node) {
 	t.Helper()
 	eventually(t, func() error {
@@ -154,7 +162,7 @@ func (s *swarm) waitForPhase(t *testing.T, volume string, phase localvolume.Move
 			t.Fatalf("the move has ended before the power cut: %+v", v.LastMove)
 		case v.Move == nil || v.Move.Phase != phase:
 			return fmt.Errorf("the move is %+v", v.Move)
-		case phase == localvolume.Copying && len(target.stagedFiles(volume)) == 0:
+		case phase != localvolume.Stopping && len(target.stagedFiles(volume)) == 0:
 			return errors.New("no file has reached the target")
 		}
 		return nil
