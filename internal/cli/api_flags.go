@@ -56,6 +56,10 @@ func (f *apiFlags) extensions() (*extensionClient, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newExtensionClient(endpoint)
+}
+
+func newExtensionClient(endpoint *dockerhost.Endpoint) (*extensionClient, error) {
 	api, err := endpoint.Connect()
 	if err != nil {
 		return nil, err

@@ -117,7 +117,10 @@ Flags can be written with one dash or two: -strategy binpack is the same as
 	root.Flags().SetInterspersed(false)
 	addLogFlags(root, getenv)
 	root.PersistentFlags().Bool(experimentalFlag, false, "report experimental mode in docker info and docker version (manage and daemon only)")
-	addGroup(root, "swarm", "Run a swarm", newSocketCommand(), newDaemonCommand(), newDeployCommand(),
+	addGroup(root, "stack", "Work with the stack of a Compose file",
+		newDeployCommand(),
+	)
+	addGroup(root, "swarm", "Run a swarm", newSocketCommand(), newDaemonCommand(),
 		newTakeoverCommand(), newUICommand(), newImageCommand(), newVolumeCommand(), newUserCommand(), newDrainCommand())
 	addGroup(root, "repair", "Examine, back up and repair a swarm",
 		newSwarmDoctorCommand(), newNetCommand(), newBackupCommand(), newRestoreCommand(), newRecoverCommand(),

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing/fstest"
 
@@ -90,6 +91,31 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 	return p, errors.Join(p.checkKeys(), p.eachContainer(p.resolveFiles))
 }
 
+// ErrNoProject says that there is no Compose file to read.
+var ErrNoProject = errors.New("there is no compose.yaml in this directory or above it: name a file with -f")
+
+// Name returns the name of the project in the current directory. Unlike [Load], it needs none of the variables and
+// files that the services use.
+func Name(environ []string) (string, error) {
+	p := &Project{}
+	found, err := p.discover(Options{Environ: environ})
+	if err != nil {
+		return "", err
+	}
+	dir, err := found.GetWorkingDir()
+	if err != nil {
+		return "", err
+	}
+	for _, path := range found.ConfigPaths {
+		if _, err := p.scan(path, dir, strings.NewReader("")); err != nil {
+			return "", err
+		}
+	}
+	isIncluded := func(d document) bool { return !slices.Contains(found.ConfigPaths, d.path) }
+	p.documents = slices.DeleteFunc(p.documents, isIncluded)
+	return p.ownName(found.Environment, filepath.Base(dir)), nil
+}
+
 // discover finds the files and the variables of a project.
 func (p *Project) discover(o Options) (*cli.ProjectOptions, error) {
 	// As in Compose, .env of the current directory may name the files, and that of the project is read afterwards.
@@ -102,7 +128,7 @@ func (p *Project) discover(o Options) (*cli.ProjectOptions, error) {
 		return nil, err
 	}
 	if len(found.ConfigPaths) == 0 {
-		return nil, errors.New("there is no compose.yaml in this directory or above it: name a file with -f")
+		return nil, ErrNoProject
 	}
 	return found, nil
 }
