@@ -136,7 +136,7 @@ func (c *cluster) setService(id string, spec *swarm.Service) {
 	s := c.service(id)
 	var base *Service
 	if spec != nil {
-		base = convertService(spec, c.networkNames)
+		base = convertService(spec, c.networkNames, c.api.watch != nil)
 	}
 	s.spec = spec
 	if reflect.DeepEqual(s.base, base) {

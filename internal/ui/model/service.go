@@ -3,11 +3,17 @@ package model
 import (
 	"cmp"
 	"fmt"
+	"net"
+	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 const (
@@ -15,11 +21,11 @@ const (
 	composeLabel = "com.docker.compose.project"
 )
 
-// convertService converts a service, without its tasks.
-func convertService(s *swarm.Service, networkNames map[string]string) *Service {
+// convertService converts a service, without its tasks. isSkep is set if the managers obey the labels of skep.
+func convertService(s *swarm.Service, networkNames map[string]string, isSkep bool) *Service {
 	out := &Service{
 		ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[stackLabel], Labels: s.Spec.Labels,
-		Created: s.CreatedAt, Updated: s.UpdatedAt, Mode: modeOf(s.Spec.Mode), Ports: portsOf(s),
+		Created: s.CreatedAt, Updated: s.UpdatedAt, Mode: modeOf(s.Spec.Mode), Ports: portsOf(s, isSkep),
 	}
 	out.HostPorts = hostPortsOf(s.Spec.EndpointSpec)
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
@@ -74,8 +80,12 @@ func modeOf(m swarm.ServiceMode) string {
 	return "replicated"
 }
 
-// portsOf returns the published ports, such as 8080->80/tcp.
-func portsOf(s *swarm.Service) []string {
+// portsOf returns the published ports, such as 8080->80/tcp. A port that is bound to addresses has an entry for each.
+func portsOf(s *swarm.Service, isSkep bool) []string {
+	var bindings skeplabel.Bindings
+	if isSkep {
+		bindings, _ = skeplabel.PublishOf(&swarmv1.Annotations{Labels: s.Spec.Labels}) // the managers have validated it
+	}
 	ports := s.Endpoint.Ports
 	if len(ports) == 0 && s.Spec.EndpointSpec != nil {
 		ports = s.Spec.EndpointSpec.Ports
@@ -89,9 +99,25 @@ func portsOf(s *swarm.Service) []string {
 		if p.PublishMode == swarm.PortConfigPublishModeHost {
 			text += " on its nodes"
 		}
-		out = append(out, text)
+		protocol := swarmv1.PortConfig_Protocol(swarmv1.PortConfig_Protocol_value[strings.ToUpper(string(p.Protocol))])
+		addresses := bindings.Addresses(&swarmv1.PortConfig{Protocol: protocol, PublishedPort: p.PublishedPort})
+		if addresses == nil {
+			out = append(out, text)
+		}
+		for _, address := range addresses {
+			out = append(out, boundPort(address, text))
+		}
 	}
 	return out
+}
+
+// boundPort puts an address before a port. Only a loopback address is known not to be public: clouds forward
+// public addresses to private ones.
+func boundPort(address netip.Addr, port string) string {
+	if address.IsLoopback() {
+		port += " (not public)"
+	}
+	return net.JoinHostPort(address.String(), port)
 }
 
 // fullService returns a service with its tasks, its counts and its problem.

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -114,5 +115,21 @@ func TestService_ofAJobShowsItsCurrentRunAndSlotZero(t *testing.T) {
 	if got.Completed != 1 || got.Problem != "" || got.Tasks[0].Name != "backup.0" {
 		t.Errorf("got %d completed tasks, the problem %q and the name %s; want 1, none and backup.0",
 			got.Completed, got.Problem, got.Tasks[0].Name)
+	}
+}
+
+func TestPorts_haveTheAddressesThatTheyAreBoundTo(t *testing.T) {
+	s := &swarm.Service{ID: "s"}
+	s.Spec.Labels = map[string]string{"skep.publish": "127.0.0.1:53/udp,[::1]:81,10.0.0.5:81"}
+	s.Endpoint.Ports = []swarm.PortConfig{
+		{PublishedPort: 53, TargetPort: 53, Protocol: "udp"}, {PublishedPort: 53, TargetPort: 53}, {PublishedPort: 81, TargetPort: 80},
+	}
+	for isSkep, want := range map[bool]string{
+		true:  "[127.0.0.1:53->53/udp (not public) 53->53/tcp 10.0.0.5:81->80/tcp [::1]:81->80/tcp (not public)]",
+		false: "[53->53/udp 53->53/tcp 81->80/tcp]", // Docker's managers ignore the label
+	} {
+		if got := fmt.Sprint(convertService(s, nil, isSkep).Ports); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
