@@ -22,7 +22,11 @@ const (
 	Service   Kind = "service"
 	Stack     Kind = "stack"
 	Node      Kind = "node"
+	Cluster   Kind = "cluster"
 )
+
+// wholeCluster is the subject of all containers.
+var wholeCluster = Subject{Cluster, "all"}
 
 // inventory has the running containers of a view, by subject. It is immutable.
 type inventory struct {
@@ -42,7 +46,7 @@ type target struct {
 }
 
 func (t *target) subjects() []Subject {
-	all := []Subject{{Container, t.id}, {Service, t.service}, {Stack, t.stack}, {Node, t.node}}
+	all := []Subject{{Container, t.id}, {Service, t.service}, {Stack, t.stack}, {Node, t.node}, wholeCluster}
 	return slices.DeleteFunc(all, func(s Subject) bool { return s.ID == "" })
 }
 
@@ -50,6 +54,7 @@ func inventoryOf(v *model.View) *inventory {
 	in := &inventory{
 		view: v, members: map[Subject][]*target{}, exists: map[Subject]bool{}, nodes: map[string]*model.Node{},
 	}
+	in.exists[wholeCluster] = true
 	listed := map[string]bool{}
 	for _, c := range v.Containers {
 		listed[c.ID] = c.State == "running" || c.State == "paused"

@@ -24,8 +24,8 @@ const (
 	minRound = 10 * time.Second
 	// maxPointTime is the longest time that a point stands for. Rounds take longer if the machine was suspended.
 	maxPointTime = 5 * time.Minute
-	// retention is how long points are kept. Each request adds at most one point to each of four subjects, so
-	// there are at most 4 * retention / RequestInterval of them, in a cluster of any size.
+	// retention is how long points are kept. Each request adds at most one point to each of five subjects, so
+	// there are at most 5 * retention / RequestInterval of them, in a cluster of any size.
 	retention = time.Hour
 
 	// maxParallel and requestTimeout limit requests. Docker Engine 20.10 takes up to a second to answer.

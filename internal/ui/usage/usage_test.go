@@ -259,8 +259,26 @@ func TestSampler_hasNoProcessorsForARestartAndDropsRemovedObjects(t *testing.T) 
 		pass(10 * time.Second)
 		f.Sampler.mu.Lock()
 		defer f.Sampler.mu.Unlock()
-		if len(f.series) != 4 {
-			t.Errorf("%d histories are kept for a container, its service, stack and node", len(f.series))
+		if len(f.series) != 5 {
+			t.Errorf("%d histories are kept for a container, its service, stack, node and cluster", len(f.series))
+		}
+	})
+}
+
+func TestCurrent_saysWhenItLacksContainers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := swarmOf(3, 2)
+		v.Containers, v.Nodes[2].Tasks = v.Containers[:3], nil
+		f := start(t, v)
+		if got := f.Current().Cluster(); got != (Use{}) {
+			t.Errorf("before a round, the use is %+v", got)
+		}
+		<-time.After(time.Minute)
+		now := f.Current()
+		got := fmt.Sprint(now.Cluster().CPUs.Text, ", ", now.Stack("shop").Memory.Text, ", ",
+			now.Node("n0").CPUs.Text, ", ", now.Node("n2").Memory.Text)
+		if want := "≥ 0.75, ≥ 30MiB, 0.5, 0B"; got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	})
 }
