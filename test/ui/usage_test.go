@@ -9,6 +9,8 @@ func seeUsage(t *testing.T, b *browser) {
 	t.Helper()
 	b.press(t, "Overview")
 	b.wantText(t, "#doctor", "The last report of skep doctor")
+	b.wantText(t, "#totals", "CPUs used")
+	b.wantText(t, "#tiles", "Memory used")
 	b.picture(t, "doctor")
 	b.press(t, "Services")
 	b.press(t, "web")

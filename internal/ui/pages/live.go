@@ -68,6 +68,7 @@ func (h *handler) live(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-changed:
 		case <-page.outdated:
+		case <-page.measured:
 		case <-time.After(idleInterval - pause):
 		case <-ctx.Done():
 			return

@@ -14,16 +14,21 @@ import (
 
 const (
 	manyProblems = 25 // the most problems that the overview lists
+	manyStacks   = 10 // and the most stacks
 	manyDown     = 5  // if more nodes are down, they are listed as one problem
 )
 
 // overview is the first page.
 type overview struct {
-	Count    int       // of problems
-	Problems []problem // the worst
-	More     int       // that are not listed
-	Totals   totals
-	Topology topology
+	Count int // of problems
+	// Nodes and Services are the first problems. The faults of skep doctor go between them, since
+	// those of machines cause those of services.
+	Nodes, Services []*problem
+	More            int // problems that are not listed
+	Totals          totals
+	Stacks          []*stack // the first ones
+	MoreStacks      int
+	Topology        topology
 }
 
 // problem is something that needs attention.
@@ -39,6 +44,9 @@ type problem struct {
 	Paused  bool // the update, which can be rolled back
 	// LacksData is set if a replica waits for its volume. That does not end by itself.
 	LacksData bool
+	// Symptoms are the services that only wait for the end of this problem. They have no rows of their own.
+	Symptoms     []*problem
+	MoreSymptoms int // that are not listed
 }
 
 // totals are sums over the cluster.
@@ -50,32 +58,32 @@ type totals struct {
 	Memory, ReservedMemory     int64
 }
 
+// Reserves reports whether anything has a reservation.
+func (t totals) Reserves() bool { return t.ReservedCPUs > 0 || t.ReservedMemory > 0 }
+
 func overviewOf(v *model.View, now time.Time) overview {
 	all := problemsOf(v)
-	o := overview{Count: len(all), Problems: all[:min(len(all), manyProblems)], Totals: totalsOf(v)}
-	o.More = o.Count - len(o.Problems)
-	o.Topology = topologyOf(v, now)
+	o := overview{Count: len(all), More: max(0, len(all)-manyProblems), Totals: totalsOf(v), Topology: topologyOf(v, now)}
+	for _, p := range all[:len(all)-o.More] {
+		if p.Kind == "node" {
+			o.Nodes = append(o.Nodes, p)
+		} else {
+			o.Services = append(o.Services, p)
+		}
+	}
+	stacks := sortedStacks(stacksOf(v, nil))
+	slices.SortStableFunc(stacks, func(a, b *stack) int { return cmp.Compare(severity(a.State), severity(b.State)) })
+	o.MoreStacks = max(0, len(stacks)-manyStacks)
+	o.Stacks = stacks[:len(stacks)-o.MoreStacks]
 	return o
 }
 
-// problemsOf returns what is wrong, the worst first.
-func problemsOf(v *model.View) []problem {
-	all := nodeProblems(v.Nodes)
-	for _, s := range v.Services {
-		if p, ok := problemOf(s); ok {
-			all = append(all, p)
-		}
-	}
-	slices.SortStableFunc(all, func(a, b problem) int { return cmp.Compare(severity(a), severity(b)) })
-	return all
-}
-
 // nodeProblems returns a problem for each node that is not ready, or one for all if they are many.
-func nodeProblems(nodes []*model.Node) []problem {
-	var all []problem
+func nodeProblems(nodes []*model.Node) []*problem {
+	var all []*problem
 	for _, n := range nodes {
 		if n.Health() != model.Healthy {
-			all = append(all, problem{
+			all = append(all, &problem{
 				State: nodeState(n), Kind: "node", ID: n.ID, Name: n.Name, Address: "/nodes/" + n.ID,
 				Summary: nodeSummary(n), Reason: reason{explainNode(n.Message), n.Message},
 			})
@@ -84,16 +92,16 @@ func nodeProblems(nodes []*model.Node) []problem {
 	if len(all) <= manyDown {
 		return all
 	}
-	first := all[0]
+	first := *all[0]
 	first.ID, first.Name, first.Address = "nodes", plural(len(all), "node", "nodes"), "/nodes?q="+url.QueryEscape(first.State.Word)
-	if slices.ContainsFunc(all, func(p problem) bool { return p.State != first.State }) {
+	if slices.ContainsFunc(all, func(p *problem) bool { return p.State != first.State }) {
 		first.State.Word, first.Address = "not ready", "/nodes"
 	}
-	if slices.ContainsFunc(all, func(p problem) bool { return p.Reason != first.Reason }) {
+	if slices.ContainsFunc(all, func(p *problem) bool { return p.Reason != first.Reason }) {
 		first.Reason = reason{}
 	}
 	first.Summary = "Among them " + namesOf(all[:manyDown])
-	return []problem{first}
+	return []*problem{&first}
 }
 
 func nodeSummary(n *model.Node) string {
@@ -109,7 +117,7 @@ func nodeSummary(n *model.Node) string {
 	return "Node" // it may have containers, or tasks that the user does not see
 }
 
-func namesOf(all []problem) string {
+func namesOf(all []*problem) string {
 	var names []string
 	for _, p := range all {
 		names = append(names, p.Name)
@@ -117,14 +125,9 @@ func namesOf(all []problem) string {
 	return strings.Join(names, ", ")
 }
 
-func severity(p problem) int {
-	switch {
-	case p.LacksData:
-		return 0
-	case p.State.Health == model.Failed:
-		return 1
-	}
-	return 2
+// severity returns a sort key that puts the worst state first.
+func severity(s state) int {
+	return [...]int{model.Failed: 0, model.Waiting: 1, model.Healthy: 2, model.Inactive: 2}[s.Health]
 }
 
 // missing returns how many tasks a service lacks. Desired does not include the completed tasks of jobs.

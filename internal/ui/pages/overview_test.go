@@ -2,11 +2,15 @@ package pages
 
 import (
 	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -24,6 +28,64 @@ func TestProblems_theWorstFirst(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
+}
+
+// outage returns a swarm whose node n2 is down, with services that depend on it and others that do not.
+func outage() *model.View {
+	c := newCluster("outage", time.Now())
+	up, down := c.node("n1", 2, gib), c.node("n2", 2, gib)
+	down.State = "down"
+	waits := func(name, message, after string) *model.Service {
+		s := c.service(name, name, 1)
+		s.Problem, s.Pending, s.Labels["skep.after"] = message, true, after
+		c.task(s, 1, nil, "pending", time.Minute).Error = message
+		return s
+	}
+	fails := func(name, after string) {
+		s := c.service(name, name, 1)
+		s.Problem, s.Labels["skep.after"] = extension.ExitMessage(1, ""), after
+		c.task(s, 1, up, "failed", time.Minute)
+	}
+	waits("api", extension.WaitsForMessage("service shop_db"), "db")
+	fails("blog", "mail")
+	waits("db", extension.VolumeWaitMessage("data on n2; run skep volume give-up data"), "")
+	waits("egg", extension.WaitsForMessage("service shop_hen"), "hen")
+	waits("front", extension.WaitsForMessage("service shop_api"), "api")
+	waits("hen", extension.WaitsForMessage("service shop_egg"), "egg")
+	fails("mail", "")
+	pinned := waits("pinned", extension.NoSuitableNodeMessage(""), "")
+	lost := c.task(pinned, 1, down, "running", time.Hour)
+	lost.Desired, lost.Slot, pinned.Tasks[0].Slot, pinned.Running = "shutdown", 1, 1, 0
+	waits("typo", extension.NoSuitableNodeMessage(""), "")
+	home := &volumestatus.Copy{Node: volumestatus.Node{ID: down.ID, Down: true}}
+	c.Volumes = []*model.Volume{{Name: "data", Status: &volumestatus.Volume{Current: home, Services: []string{"shop_db"}}}}
+	return c.View
+}
+
+func TestProblems_haveCausesAboveTheirSymptoms(t *testing.T) {
+	var got []string
+	for _, p := range problemsOf(outage()) {
+		got = append(got, p.Name+": "+namesOf(p.Symptoms))
+	}
+	want := []string{"n2: shop_db, shop_pinned, shop_api, shop_front", "shop_mail: ", "shop_blog: ", "shop_typo: ", "shop_hen: shop_egg"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+	w := get(t, New(newFakeFeed(outage()), Options{}), "/")
+	wantInPage(t, w, http.StatusOK, "5 problems", "shop_db", "waits for data")
+	if strings.Contains(w.Body.String(), "give-up") {
+		t.Error("the page offers to give up data that returns with its node")
+	}
+}
+
+func TestOverview_hasTheStacksInTroubleFirst(t *testing.T) {
+	v := stackView(manyStacks + 2)
+	for i, s := range v.Services {
+		s.Stack = fmt.Sprintf("stack%02d", i)
+	}
+	v.Services[manyStacks+1].Running = 0
+	w := get(t, New(newFakeFeed(v), Options{}), "/")
+	wantInPage(t, w, http.StatusOK, "/stacks/stack00", "/stacks/"+v.Services[manyStacks+1].Stack, "2 more stacks")
 }
 
 func TestProblems_whatIsNone(t *testing.T) {

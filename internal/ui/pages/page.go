@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/ui/model"
+	"github.com/skep/skep/internal/ui/usage"
 )
 
 // page is what a template shows.
@@ -17,12 +18,14 @@ type page struct {
 	rights
 	Data   any
 	Usage  template.HTML // charts; "" if there are none
-	Doctor *diagnosis    // nil if skep doctor is not asked
+	Use    usage.Current
+	Doctor *diagnosis // nil if skep doctor is not asked
 
 	Inspected *inspected // on the pages of a service and of its tasks
 
 	template string
-	outdated <-chan struct{} // closed when there is a newer Usage or Doctor; nil for never
+	outdated <-chan struct{} // closed when there is a newer Doctor or deployment; nil for never
+	measured <-chan struct{} // likewise for Usage and Use
 }
 
 // pageOf returns the page at an address, or one that says that there is none.

@@ -44,6 +44,9 @@ type stackList struct {
 	MayDeploy   bool
 }
 
+// Stacks returns the rows, for the template that the overview has too.
+func (l stackList) Stacks() []*stack { return l.Rows }
+
 // deployment is how a deployment is shown.
 type deployment struct {
 	deployments.Status
@@ -75,8 +78,7 @@ func (h *handler) fillStacks(p *page, id string, q query) bool {
 			p.missing("skep ui keeps only its last deployments, and only while it runs.")
 		}
 	case id == "":
-		all := slices.SortedFunc(maps.Values(stacks), func(a, b *stack) int { return cmp.Compare(a.Name, b.Name) })
-		p.Title, p.Data = "Stacks", stackList{tableOf(all, q, stackText), deployed, mayDeploy}
+		p.Title, p.Data = "Stacks", stackList{tableOf(sortedStacks(stacks), q, stackText), deployed, mayDeploy}
 	case s == nil:
 		p.missing("No service belongs to this stack. It may have been removed since the link was made.")
 	default:
@@ -130,6 +132,10 @@ func stacksOf(v *model.View, deployed []*deployment) map[string]*stack {
 	return stacks
 }
 
+func sortedStacks(stacks map[string]*stack) []*stack {
+	return slices.SortedFunc(maps.Values(stacks), func(a, b *stack) int { return cmp.Compare(a.Name, b.Name) })
+}
+
 // stackState returns the worst state of the services, with the number of those that the first page lists.
 func stackState(s *stack) state {
 	counts := map[model.Health]int{}
@@ -169,4 +175,20 @@ func stackPageOf(v *model.View, s *stack, mayDeploy bool) stackPage {
 	}
 	p.Picture = pictureOf(v, s, p.Networks)
 	return p
+}
+
+// nodesOf returns the names of the first nodes on which a service has active tasks.
+func nodesOf(s *model.Service) []string {
+	const most = 5
+	names := map[string]bool{}
+	for _, t := range s.Tasks {
+		if t.Active() && t.Node != nil && !t.Lost() {
+			names[t.Node.Name] = true
+		}
+	}
+	all := slices.Sorted(maps.Keys(names))
+	if len(all) > most {
+		return append(all[:most], count(len(all)-most)+" more")
+	}
+	return all
 }

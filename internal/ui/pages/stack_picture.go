@@ -1,14 +1,11 @@
 package pages
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -109,10 +106,7 @@ func labelOf(s *stack, name string) string {
 
 // rowsOf returns the services of a stack and those that they wait for, the awaited ones first.
 func rowsOf(v *model.View, s *stack) (rows []*pictureRow) {
-	services := make(map[string]*model.Service, len(v.Services))
-	for _, service := range v.Services {
-		services[strings.ToLower(service.Name)] = service
-	}
+	services := indexServices(v)
 	visited := map[string]bool{}
 	var visit func(name string)
 	visit = func(name string) {
@@ -121,19 +115,13 @@ func rowsOf(v *model.View, s *stack) (rows []*pictureRow) {
 		}
 		visited[name] = true
 		row := &pictureRow{Name: name, Label: labelOf(s, name), State: state{model.Inactive, "not found"}, Outside: true}
-		service := services[strings.ToLower(name)]
+		service := services.find(name)
 		if service != nil {
 			row.ID, row.State, row.Outside = service.ID, serviceState(service).State, service.Stack != s.Name
 		}
 		if !row.Outside {
-			row.Networks = service.Networks
-			for _, other := range skeplabel.AfterOf(&swarmv1.Annotations{Labels: service.Labels}) {
-				// As for the managers, a service of the stack comes before one of the swarm.
-				found := cmp.Or(services[strings.ToLower(s.Name+"_"+other)], services[strings.ToLower(other)])
-				if found != nil {
-					other = found.Name
-				}
-				row.After = append(row.After, other)
+			row.Networks, row.After = service.Networks, services.after(service)
+			for _, other := range row.After {
 				visit(other)
 			}
 		}

@@ -68,6 +68,19 @@ func TestStack_showsItsParts(t *testing.T) {
 	wantInPage(t, get(t, h, "/stacks/none"), http.StatusNotFound, "No service belongs to this stack")
 }
 
+func TestStack_showsTheNodesOfItsServices(t *testing.T) {
+	v := stackView(1)
+	on := func(node, state, desired string) *model.Task {
+		return &model.Task{Node: &model.Node{ID: node, Name: node, State: "ready"}, State: state, Desired: desired}
+	}
+	v.Services[0].Tasks = []*model.Task{
+		on("n2", "running", "running"), on("former", "shutdown", "shutdown"), on("n1", "starting", "running"),
+		on("n2", "running", "running"), {State: "pending", Desired: "running"},
+	}
+	w := get(t, New(newFakeFeed(v), Options{}), "/stacks/shop")
+	wantInPage(t, w, http.StatusOK, `"Nodes">n1, n2</td>`)
+}
+
 func TestPicture_linesOfDifferentServicesNeverMerge(t *testing.T) {
 	for n := 1; n <= 50; n++ {
 		v := stackView(n)

@@ -5,10 +5,15 @@ import (
 	"github.com/skep/skep/internal/ui/usage"
 )
 
-// addUsage adds charts to the page of an object that runs containers.
+// addUsage adds charts to the page of an object that runs containers, and figures to the overview and the stacks.
 func (h *handler) addUsage(p *page) {
+	if h.options.Usage == nil {
+		return
+	}
 	var subject usage.Subject
 	switch data := p.Data.(type) {
+	case overview, stackList:
+		p.measured, p.Use = h.options.Usage.Changed(), h.options.Usage.Current()
 	case service:
 		subject = usage.Subject{Kind: usage.Service, ID: data.ID}
 	case stackPage:
@@ -20,8 +25,7 @@ func (h *handler) addUsage(p *page) {
 	case *model.Container:
 		subject = usage.Subject{Kind: usage.Container, ID: data.ID}
 	}
-	if subject.ID != "" && h.options.Usage != nil {
-		p.outdated = h.options.Usage.Changed()
-		p.Usage = h.options.Usage.Section(subject)
+	if subject.ID != "" {
+		p.measured, p.Usage = h.options.Usage.Changed(), h.options.Usage.Section(subject)
 	}
 }

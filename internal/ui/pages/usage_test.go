@@ -50,6 +50,8 @@ func TestUsage_isOnPagesFromBeforeTheyWereOpened(t *testing.T) {
 				t.Errorf("%s lacks %q or its hour:\n%s", path, want, page)
 			}
 		}
+		wantInPage(t, get(t, h, "/"), http.StatusOK, "CPUs used</dt><dd>19 <small>of 48",
+			"Memory used</dt><dd>1000MiB <small>of 16GiB", "CPUs reserved", ">7.422GiB</td>")
 		s := open(t, h, liveAddress(t, h, "/services/shop_api"))
 		defer s.stop()
 		s.next()
@@ -87,13 +89,16 @@ func TestOverview_hasTheFindingsOfTheDoctor(t *testing.T) {
 		"no faults": {200, `{"Nodes":[{}]}`, "ready", []string{"No problems found", "every 1 min"}},
 		"a failure": {500, `{"message":"no"}`, "ready", []string{">1 problem<", "examination failed", "refuses: no"}},
 		"faults": {200, faults, "down", []string{
-			">2 problems<", "The &lt;b&gt;disk&lt;/b&gt; is full.", "Free space.", "First found", "Start the machine.",
+			">3 problems<", "The &lt;b&gt;disk&lt;/b&gt; is full.", "Free space.", "First found", "Start the machine.",
 		}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			feed := newFakeFeed(&model.View{Kind: model.Swarm, Skep: true, Nodes: []*model.Node{
 				{ID: "1", Name: "n1", State: "ready"}, {ID: "2", Name: "n2", State: c.state},
 			}})
+			if c.state == "down" {
+				feed.view.Services = []*model.Service{{ID: "s", Desired: 1, Problem: "no space left on device"}}
+			}
 			doctor := checkup.New(feed, doctorWith(c.status, c.body))
 			go func() { _ = doctor.Run(t.Context()) }()
 			h := New(feed, Options{Doctor: doctor})
@@ -104,6 +109,9 @@ func TestOverview_hasTheFindingsOfTheDoctor(t *testing.T) {
 			}
 			began := time.Now()
 			m := s.next()
+			if text := string(m.Main); strings.Index(text, `id="fault-0"`) > strings.Index(text, `id="problem-s"`) {
+				t.Errorf("%s: a service is above the fault of a machine: %s", name, text)
+			}
 			isLate := time.Since(began) > 3*time.Second
 			for _, want := range c.want {
 				if !m.has(want) || m.has("Node n2 is down") || m.has("is examining") || isLate {

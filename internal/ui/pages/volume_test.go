@@ -56,7 +56,7 @@ func TestVolumes_haveStatesOnlyIfTheManagersTrackThem(t *testing.T) {
 	}
 }
 
-func TestProblems_beginWithReplicasThatWaitForTheirData(t *testing.T) {
+func TestProblems_ofServicesBeginWithReplicasThatWaitForTheirData(t *testing.T) {
 	v, message := shop(time.Now()), extension.VolumeWaitMessage("data on n2, which is down")
 	v.Services = append(v.Services, &model.Service{
 		Name: "queue", Desired: 4, Running: 1, Problem: extension.NoSuitableNodeMessage(""),
@@ -65,9 +65,9 @@ func TestProblems_beginWithReplicasThatWaitForTheirData(t *testing.T) {
 			{Name: "queue.2", State: "pending", Desired: "running", Error: message},
 		},
 	})
-	p := problemsOf(v)[0]
+	p := problemsOf(v)[1] // after the node that is down
 	if p.Name != "queue" || p.State.Word != "waits for data" || p.Reason.Message != "queue.2 "+message {
-		t.Errorf("the first problem is %+v", p)
+		t.Errorf("the first problem of a service is %+v", p)
 	}
 }
 

@@ -36,6 +36,7 @@ func functions() template.FuncMap {
 		"updateState":    updateState,
 		"serviceState":   serviceState,
 		"explainNode":    explainNode,
+		"nodesOf":        nodesOf,
 		"placeOf":        placeOf,
 		"eventAddress":   eventAddress,
 		"hasNodes":       hasNodes,
