@@ -72,7 +72,10 @@ func (b *bench) run(ctx context.Context, s *labswarm.Swarm) error {
 		return err
 	}
 	defer relayed.Close()
-	return b.compare(ctx, worker.Engine, relayed, manager.API)
+	if err := b.compare(ctx, worker.Engine, relayed, manager.API); err != nil {
+		return err
+	}
+	return b.compareForward(ctx, s)
 }
 
 // startContainers starts the containers on a node, and waits until talker has written its output.

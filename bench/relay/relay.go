@@ -1,5 +1,6 @@
 // Package relay is the least that any proxy to another machine must do: it copies bytes over TLS, without looking
-// at them. An address is the absolute path of a unix socket, or a TCP address with TLS.
+// at them. An address is the absolute path of a unix socket, a TCP address with TLS, or one without it
+// behind Plain.
 package relay
 
 import (
@@ -10,10 +11,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"github.com/skep/skep/internal/docker/rawstream"
 )
+
+// Plain is the prefix of a TCP address without TLS.
+const Plain = "tcp://"
 
 // Run relays connections from the first address to the second until the process is terminated.
 func Run(addresses []string) error {
@@ -49,12 +54,18 @@ func (n Network) Dial(address string) (net.Conn, error) {
 	if filepath.IsAbs(address) {
 		return net.Dial("unix", address)
 	}
+	if plain, ok := strings.CutPrefix(address, Plain); ok {
+		return net.Dial("tcp", plain)
+	}
 	return tls.Dial("tcp", address, n.client)
 }
 
 func (n Network) listen(address string) (net.Listener, error) {
 	if filepath.IsAbs(address) {
 		return net.Listen("unix", address)
+	}
+	if plain, ok := strings.CutPrefix(address, Plain); ok {
+		return net.Listen("tcp", plain)
 	}
 	return tls.Listen("tcp", address, n.server)
 }

@@ -55,6 +55,7 @@ var variables = []struct{ name, use string }{
 	{"COMPOSE_FILE", "the files of `skep deploy`, without `-f`"},
 	{"COMPOSE_PROFILES", "its profiles, without `--profile`"},
 	{"COMPOSE_PROJECT_NAME", "the name of its stack, if the command has none"},
+	{"NO_COLOR", "any value: `skep logs` shows no colours"},
 	{"DEBUG", "`true`: the same as `--debug`"},
 	{"TMPDIR", "the directory for images and build contexts on their way; `/var/tmp` without it"},
 }

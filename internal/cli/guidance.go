@@ -28,7 +28,7 @@ func unknownCommand(root *cobra.Command, args []string) error {
 	case "deploy":
 		return dockerCommand(append([]string{"stack"}, args...))
 	case "swarm", "node", "service", "stack", "secret", "config", "network", "container", "context",
-		"system", "run", "ps", "exec", "logs", "inspect", "info", "images", "pull", "push", "build", "start", "stop",
+		"system", "run", "ps", "exec", "inspect", "info", "images", "pull", "push", "build", "start", "stop",
 		"restart", "rm", "events", "stats", "login":
 		return dockerCommand(args)
 	}

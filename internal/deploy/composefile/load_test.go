@@ -1,8 +1,11 @@
 package composefile_test
 
 import (
+	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -202,4 +205,29 @@ func FuzzLoad(f *testing.F) {
 
 func TestLoad_namesAMisspelledKey(t *testing.T) {
 	wantError(t, files{"compose.yaml": "services: {web: {image: a, environ: [A=1]}}"}, "environ is no key")
+}
+
+func TestName_needsNothingThatServicesUse(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "My Shop")
+	if err := os.MkdirAll(filepath.Join(dir, "src"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(filepath.Join(dir, "src"))
+	if _, err := composefile.Name(nil); !errors.Is(err, composefile.ErrNoProject) {
+		t.Errorf("without a file: got %v", err)
+	}
+	const services = "include: [other.yaml]\nservices: {web: {image: '${IMAGE:?}', env_file: missing}}\n"
+	for _, step := range []struct{ file, content, want string }{
+		{"compose.yaml", services, "myshop"},
+		{"other.yaml", "name: other\n", "myshop"},
+		{"compose.override.yaml", "name: shop-${STAGE:-test}\n", "shop-test"},
+		{".env", "COMPOSE_PROJECT_NAME=live\n", "live"},
+	} {
+		if err := os.WriteFile(filepath.Join(dir, step.file), []byte(step.content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := composefile.Name(nil); got != step.want || err != nil {
+			t.Errorf("with %s: got %q, %v; want %q", step.file, got, err, step.want)
+		}
+	}
 }

@@ -71,6 +71,8 @@ func subjectOf(r *http.Request) subject {
 		s.name = cmp.Or(query.Get("name"), query.Get("remote"))
 	case "containers rename":
 		s.target = query.Get("name")
+	case "containers forward":
+		s.target = query.Get("port")
 	case "containers exec":
 		s.object, s.name, s.target = "exec", "", name
 	case "images create":

@@ -53,7 +53,7 @@ func Serve(ctx context.Context, w http.ResponseWriter, resp *http.Response, serv
 	_ = user.SetDeadline(time.Time{})
 	if WriteHead(user, resp) == nil {
 		awaitRead(user)
-		splice(ctx, user, buffered.Reader, server, from)
+		Splice(ctx, user, buffered.Reader, server, from)
 	}
 	return nil
 }
@@ -67,13 +67,13 @@ func WriteHead(w io.Writer, resp *http.Response) error {
 	return buf.Flush()
 }
 
-// splice copies bytes in both directions until both sides have ended, the user's connection has failed, or ctx is
+// Splice copies bytes in both directions until both sides have ended, the user's connection has failed, or ctx is
 // done. It forwards half-closes: this is how the end of standard input reaches a container. The
 // readers contain data that was already buffered from their connections.
 //
 // A process may end without reading all its input, and the user must still get all its output. So the rest of the
 // input is read and dropped: closing a TCP connection with unread input would discard what is not yet sent.
-func splice(ctx context.Context, user net.Conn, fromUser io.Reader, server net.Conn, fromServer io.Reader) {
+func Splice(ctx context.Context, user net.Conn, fromUser io.Reader, server net.Conn, fromServer io.Reader) {
 	stop := context.AfterFunc(ctx, func() { user.Close(); server.Close() })
 	defer stop()
 	done := make(chan struct{})

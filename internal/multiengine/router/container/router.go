@@ -31,6 +31,7 @@ func (c *Router) Routes() []dockerapi.Route {
 		{Method: http.MethodGet, Path: name + "/stats", Handler: c.stats},
 		{Method: http.MethodGet, Path: name + "/attach/ws", Handler: c.upgrade("/attach/ws")},
 		{Method: http.MethodPost, Path: name + "/attach", Handler: c.upgrade("/attach")},
+		{Method: http.MethodPost, Path: name + "/forward", Handler: c.upgrade("/forward")},
 		{Method: http.MethodPost, Path: name + "/exec", Handler: c.createExec},
 		{Method: http.MethodPost, Path: name + "/start", Handler: c.withContainer(c.start)},
 		{Method: http.MethodPost, Path: name + "/restart", Handler: c.withContainer(c.restart)},

@@ -14,6 +14,9 @@ import (
 
 // forwardToEngine forwards a request to the engine.
 func (p *Proxy) forwardToEngine(w http.ResponseWriter, r *http.Request) error {
+	if container, ok := forwardedContainer(r); ok {
+		return p.forwardPort(w, r, container)
+	}
 	if r.ContentLength != 0 {
 		// Engines respond to some requests, such as image loads, while they still read
 		// them. An error is ignored: writers without full duplex, such as those of

@@ -27,11 +27,18 @@ const (
 	frameError  = 3 // clients print it and exit with an error
 )
 
-// logWriter writes log lines in the format that clients parse: each line in its own
-// frame, with timestamp and details before the text.
+// logFormat encodes a log for a client.
+type logFormat interface {
+	// line encodes a line of the task in m. The text has its line end, unless it is a piece of a very long line.
+	line(out *bytes.Buffer, m *swarmv1.LogMessage, text []byte)
+	// fail encodes the reason why lines are missing. Nothing follows it.
+	fail(out *bytes.Buffer, err error)
+}
+
+// logWriter joins the pieces of lines, and writes each line to a client.
 type logWriter struct {
-	w                        http.ResponseWriter
-	tty, timestamps, details bool
+	w      http.ResponseWriter
+	format logFormat
 
 	open map[taskStream]*partialLine
 	held int // total bytes in open
@@ -61,10 +68,10 @@ func (l *logWriter) add(m *swarmv1.LogMessage) {
 		case !whole && l.held+len(line) <= maxPartialLines:
 			l.bufferPartial(from, m, line)
 		case begun != nil:
-			l.line(begun.first, append(begun.text, line...))
+			l.format.line(&l.out, begun.first, append(begun.text, line...))
 			l.forget(from)
 		default:
-			l.line(m, line)
+			l.format.line(&l.out, m, line)
 		}
 	}
 }
@@ -92,47 +99,49 @@ func (l *logWriter) end() {
 		return a.first.GetTimestamp().AsTime().Compare(b.first.GetTimestamp().AsTime())
 	}
 	for _, line := range slices.SortedFunc(maps.Values(l.open), byTime) {
-		l.line(line.first, append(line.text, '\n'))
+		l.format.line(&l.out, line.first, append(line.text, '\n'))
 	}
 	l.open, l.held = nil, 0
 }
 
-func (l *logWriter) line(m *swarmv1.LogMessage, text []byte) {
+// flush sends the buffered lines to the client.
+func (l *logWriter) flush() error {
+	if _, err := l.out.WriteTo(l.w); err != nil {
+		return err
+	}
+	return http.NewResponseController(l.w).Flush()
+}
+
+// dockerFormat has each line in its own frame, with timestamp and details before the text.
+type dockerFormat struct{ tty, timestamps, details bool }
+
+func (f dockerFormat) line(out *bytes.Buffer, m *swarmv1.LogMessage, text []byte) {
 	var about strings.Builder
-	if l.timestamps {
+	if f.timestamps {
 		about.WriteString(convert.Time(m.GetTimestamp()).UTC().Format(timestampFormat) + " ")
 	}
-	if l.details {
+	if f.details {
 		about.WriteString(detailsOf(m) + " ")
 	}
 	stream := byte(frameStdout)
 	if m.GetStream() == swarmv1.LogStream_LOG_STREAM_STDERR {
 		stream = frameStderr
 	}
-	l.frame(stream, about.String(), text)
+	f.frame(out, stream, about.String(), text)
 }
 
-// fail writes a final error message, with the reason why logs are missing.
-func (l *logWriter) fail(err error) {
-	l.frame(frameError, "Error grabbing logs: ", []byte(err.Error()+"\n"))
+func (f dockerFormat) fail(out *bytes.Buffer, err error) {
+	f.frame(out, frameError, "Error grabbing logs: ", []byte(err.Error()+"\n"))
 }
 
-func (l *logWriter) frame(stream byte, about string, text []byte) {
-	if !l.tty {
+func (f dockerFormat) frame(out *bytes.Buffer, stream byte, about string, text []byte) {
+	if !f.tty {
 		header := [8]byte{0: stream}
 		binary.BigEndian.PutUint32(header[4:], uint32(len(about)+len(text)))
-		l.out.Write(header[:])
+		out.Write(header[:])
 	}
-	l.out.WriteString(about)
-	l.out.Write(text)
-}
-
-// flush sends the buffered frames to the client.
-func (l *logWriter) flush() error {
-	if _, err := l.out.WriteTo(l.w); err != nil {
-		return err
-	}
-	return http.NewResponseController(l.w).Flush()
+	out.WriteString(about)
+	out.Write(text)
 }
 
 // detailsOf returns a message's attributes as key=value pairs. Clients read from them

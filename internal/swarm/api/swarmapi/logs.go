@@ -40,6 +40,9 @@ func (s *Router) logs(find func(call) (logSource, error)) dockerapi.Handler {
 		if err != nil {
 			return err
 		}
+		if len(options.GetStreams()) == 0 {
+			return dockerapi.Invalid("must specify at least one of 'stdout' or 'stderr'")
+		}
 		var wanted logSource
 		if err := s.withManager(func(c call, _ http.ResponseWriter, _ *http.Request) (err error) {
 			wanted, err = find(c)
@@ -57,19 +60,19 @@ func (s *Router) logs(find func(call) (logSource, error)) dockerapi.Handler {
 		if err := stream.subscribe(ctx); err != nil {
 			return err
 		}
-		lines := &logWriter{w: w, tty: wanted.tty, timestamps: dockerapi.Bool(r, "timestamps"), details: dockerapi.Bool(r, "details")}
+		format := dockerFormat{tty: wanted.tty, timestamps: dockerapi.Bool(r, "timestamps"), details: dockerapi.Bool(r, "details")}
 		w.Header().Set("Content-Type", logType(r, wanted.tty))
 		w.WriteHeader(http.StatusOK)
-		return passLogs(ctx, stream, lines)
+		return passLogs(ctx, stream.next, &logWriter{w: w, format: format})
 	}
 }
 
-func passLogs(ctx context.Context, stream *logStream, lines *logWriter) error {
+func passLogs(ctx context.Context, next func(context.Context) ([]*swarmv1.LogMessage, error), lines *logWriter) error {
 	for {
 		if lines.flush() != nil {
 			return nil // the client has disconnected
 		}
-		messages, err := stream.next(ctx)
+		messages, err := next(ctx)
 		for _, m := range messages {
 			lines.add(m)
 		}
@@ -78,9 +81,9 @@ func passLogs(ctx context.Context, stream *logStream, lines *logWriter) error {
 			switch {
 			case errors.Is(err, io.EOF):
 			case ctx.Err() != nil:
-				lines.fail(errLogCut)
+				lines.format.fail(&lines.out, errLogCut)
 			default:
-				lines.fail(err)
+				lines.format.fail(&lines.out, err)
 			}
 			_ = lines.flush()
 			return nil
@@ -102,9 +105,6 @@ func logOptions(r *http.Request) (*swarmv1.LogSubscriptionOptions, error) {
 	}
 	if dockerapi.Bool(r, "stderr") {
 		out.Streams = append(out.Streams, swarmv1.LogStream_LOG_STREAM_STDERR)
-	}
-	if len(out.Streams) == 0 {
-		return nil, dockerapi.Invalid("must specify at least one of 'stdout' or 'stderr'")
 	}
 	since, err := dockerapi.Timestamp("since", r.URL.Query().Get("since"))
 	if err != nil {

@@ -48,7 +48,8 @@ func Owns(path string) bool {
 		path == volumestatus.FindPath {
 		return true
 	}
-	return path == WatchPath || path == serviceimage.CheckPath || strings.HasPrefix(path+"/", volumestatus.Path+"/")
+	return path == WatchPath || path == LogsPath || path == serviceimage.CheckPath ||
+		strings.HasPrefix(path+"/", volumestatus.Path+"/")
 }
 
 // Routes implements dockerapi.Router.
@@ -95,6 +96,7 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: get, Path: "/tasks/{id}/logs", Handler: s.logs(taskOutput)},
 
 		{Method: get, Path: WatchPath, Handler: s.watch},
+		{Method: get, Path: LogsPath, Handler: s.mergedLogs},
 		{Method: get, Path: serviceimage.CheckPath, Handler: s.withManager(checkImage)},
 
 		{Method: get, Path: volumestatus.Path, Handler: s.withVolumes(listVolumes)},

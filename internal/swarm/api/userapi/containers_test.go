@@ -29,7 +29,7 @@ func TestContainers_belongToTheStackOfTheirTask(t *testing.T) {
 	m.takeAsked()
 	for _, name := range []string{"bank_web", "id-bank_web", "forged", "missing"} {
 		for _, route := range []string{"GET json", "GET logs", "GET stats", "GET top", "GET archive", "PUT archive",
-			"HEAD archive", "POST exec", "POST attach", "GET attach/ws", "POST wait", "POST resize"} {
+			"HEAD archive", "POST forward", "POST exec", "POST attach", "GET attach/ws", "POST wait", "POST resize"} {
 			m.refused(deployer(), strings.Replace(route, " ", " /containers/"+name+"/", 1), "{}", 404, "No such container")
 		}
 	}
@@ -110,4 +110,15 @@ func TestEvents_ofEnginesAreThoseOfTheUsersTasks(t *testing.T) {
 	wanted := []string{`"own"`, `"Action":"exec_start"`, `"gone"`, "shop_data"}
 	hasOnly(t, m.must(viewer(), "GET /events", ""), wanted, "bank", "password")
 	hasOnly(t, m.must(access.ReadingTask(), "GET /events", ""), append(wanted, "bank1", "bank3"), "password")
+}
+
+func TestForward_isForUsersThatMayExec(t *testing.T) {
+	m := newManager(t)
+	m.twoStacks()
+	const request = "POST /containers/shop_web/forward?port=80"
+	m.answers["/containers/id-shop_web/forward"] = ""
+	m.must(deployer(), request, "")
+	m.refused(viewer(), request, "", 403, "needs the role deployer")
+	m.must(nil, m.update("services", "shop_web"), service("shop_web", bindMount))
+	m.refused(deployer(), request, "", 403, "only an admin can change or enter")
 }

@@ -42,7 +42,7 @@ func (a *API) allowedRoutes() []route {
 	allow(reader, a.pass, get, "/services", "/tasks", "/nodes", "/services/{id}", "/tasks/{id}", "/nodes/{id}")
 	allow(reader, a.pass, get, "/_ping", "/version", access.SelfPath)
 	allow(reader, a.pass, head, "/_ping")
-	allow(viewer, a.pass, get, "/services/{id}/logs", "/tasks/{id}/logs", swarmapi.WatchPath)
+	allow(viewer, a.pass, get, "/services/{id}/logs", "/tasks/{id}/logs", swarmapi.LogsPath, swarmapi.WatchPath)
 	allow(viewer, a.pass, get, volumestatus.Path, volumestatus.Path+"/{name:.*}")
 	allow(deployer, a.pass, get, "/secrets", "/configs")
 	allow(deployer, a.pass, get, "/distribution/{name:.*}/json", serviceimage.CheckPath)
@@ -68,6 +68,7 @@ func (a *API) allowedRoutes() []route {
 	for _, suffix := range []string{"/attach", "/resize", "/wait"} { // docker attach sends all three
 		allow(deployer, a.enter(suffix), post, container+suffix)
 	}
+	allow(deployer, a.enter("/forward"), post, container+"/forward")
 	allow(deployer, a.enter("/attach/ws"), get, container+"/attach/ws")
 	for _, method := range []string{get, head, put} {
 		allow(deployer, a.enter("/archive"), method, container+"/archive")

@@ -40,6 +40,9 @@ func TestSwarm_foreignObjectsDoNotExist(t *testing.T) {
 	m.refused(deployer(), m.update("configs", "bank_file"), object("bank_file", `"Data":"Yg=="`), 404, "not found")
 	m.refused(deployer(), "POST /secrets/bank_key/compare", `{"Data":"YQ=="}`, 404, "not found")
 	m.refused(viewer(), "GET /services/bank_web/logs?stdout=1", "", 404, "not found")
+	m.refused(viewer(), "GET /skep/logs?stack=bank", "", 404, "no such stack")
+	m.refused(deployer(), "GET /skep/logs?service=bank_web", "", 404, "no such stack")
+	m.refused(access.ReadingTask(), "GET /skep/logs?stack=shop", "", 403, "skep.socket=read")
 	m.refused(viewer(), `GET /tasks?filters={"service":["bank_web"]}`, "", 404, "not found")
 }
 

@@ -1,0 +1,155 @@
+// Package forward is the client of skep forward: it leads local connections to a port of a service's tasks.
+package forward
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/rawstream"
+	"github.com/skep/skep/internal/swarm/model/extension"
+)
+
+const (
+	// connectTimeout limits the search for a task and the connection to it.
+	connectTimeout = time.Minute
+	// maxConnections is the number of connections at a time. Further ones wait.
+	maxConnections = 1000
+)
+
+// Target is a port of a service. It names the service, so that it outlasts a removal and a new deploy.
+type Target struct {
+	API     *client.Client
+	Service string
+	Port    uint16
+}
+
+// Check returns an error if the service has no ready task, or the user may not connect to it. It opens no connection
+// to the port.
+func (t Target) Check(ctx context.Context) error {
+	conn, _, err := t.connect(ctx, http.Header{})
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+// Serve forwards the connections of a listener until ctx is done, and closes it. It passes the errors of single
+// connections to report, which must be safe for concurrent use.
+func (t Target) Serve(ctx context.Context, listener net.Listener, report func(error)) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var connections errgroup.Group
+	connections.SetLimit(maxConnections)
+	defer func() {
+		cancel()
+		_ = connections.Wait() // their errors were reported
+	}()
+	context.AfterFunc(ctx, func() { _ = listener.Close() })
+	for {
+		local, err := listener.Accept()
+		if err != nil && ctx.Err() != nil {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		connections.Go(func() error {
+			defer local.Close()
+			remote, received, err := t.connect(ctx, http.Header{"Connection": {"Upgrade"}, "Upgrade": {"tcp"}})
+			if err == nil {
+				defer remote.Close()
+				rawstream.Splice(ctx, local, local, remote, received)
+			} else if ctx.Err() == nil {
+				report(err)
+			}
+			return nil
+		})
+	}
+}
+
+// connect sends the request to the ready tasks in turn, until one accepts it. The reader has what the connection
+// has received behind the response.
+func (t Target) connect(ctx context.Context, header http.Header) (net.Conn, *bufio.Reader, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	tasks, err := t.API.TaskList(ctx, client.TaskListOptions{
+		Filters: client.Filters{}.Add("service", t.Service).Add("desired-state", "running"),
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	var first error
+	for _, task := range candidates(tasks.Items) {
+		conn, received, err := t.request(ctx, task.Status.ContainerStatus.ContainerID, header)
+		if err == nil {
+			return conn, received, nil
+		}
+		first = cmp.Or(first, err)
+	}
+	return nil, nil, cmp.Or(first, fmt.Errorf("%s has no ready task: see docker service ps --no-trunc %[1]s", t.Service))
+}
+
+// candidates returns the running tasks in a fixed order, so that a client's connections reach the same one. Tasks that
+// have opened none of their declared ports come last: the forwarded port may be another one.
+func candidates(tasks []swarm.Task) []swarm.Task {
+	tasks = slices.DeleteFunc(tasks, func(task swarm.Task) bool {
+		return task.Status.State != swarm.TaskStateRunning || task.Status.ContainerStatus == nil
+	})
+	rank := func(task swarm.Task) int {
+		if extension.ReadinessOf(&swarmv1.TaskStatus{Message: task.Status.Message}) == extension.Awaited {
+			return 1
+		}
+		return 0
+	}
+	slices.SortFunc(tasks, func(a, b swarm.Task) int {
+		return cmp.Or(rank(a)-rank(b), a.Slot-b.Slot, a.CreatedAt.Compare(b.CreatedAt))
+	})
+	return tasks
+}
+
+func (t Target) request(ctx context.Context, container string, header http.Header) (net.Conn, *bufio.Reader, error) {
+	address := fmt.Sprintf("http://skep/containers/%s/forward?port=%d", url.PathEscape(container), t.Port)
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, address, http.NoBody)
+	if err != nil {
+		return nil, nil, err
+	}
+	r.Header = header
+	conn, err := t.API.Dialer()(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	received := bufio.NewReader(conn)
+	if err := cmp.Or(r.Write(conn), readResponse(received, r)); err != nil {
+		_ = conn.Close() // the error of the request counts
+		return nil, nil, cmp.Or(ctx.Err(), err)
+	}
+	return conn, received, nil
+}
+
+func readResponse(received *bufio.Reader, r *http.Request) error {
+	resp, err := http.ReadResponse(received, r)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusSwitchingProtocols || resp.StatusCode == http.StatusNoContent {
+		return nil
+	}
+	if err = engine.ReadError(resp); errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) {
+		return fmt.Errorf("%w; skep forward needs skep 0.3.0 or later on the manager and on the task's node", err)
+	}
+	return err
+}

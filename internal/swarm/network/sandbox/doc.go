@@ -1,0 +1,2 @@
+// Package sandbox opens connections inside the network namespace of a container.
+package sandbox
