@@ -84,6 +84,7 @@ func TestAudit_namesObjectAndOutcomeWithoutSecrets(t *testing.T) {
 		{"POST /networks/front/connect", `{"Container":"db"}`, 200, "", "ok network front target=db"},
 		{"POST /skep/volumes/db/move?node=n2", "", 200, `{"ID":"m1"}`, "ok volume db target=n2"},
 		{"PUT /skep/volumes/db/files?node=n2", "", 200, "", "ok volume db target=n2"},
+		{"POST /skep/stacks/shop/deploys/3", "", 200, "", "ok stack shop"},
 		{"POST /skep/volumes/db/give-up", "", 204, "", "ok volume db"},
 		{"POST /skep/volumes//srv/db/give-up", "", 204, "", "ok volume /srv/db"},
 		{"POST /swarm/join", `{"JoinToken":"hunter2"}`, 200, "", "ok swarm"},

@@ -64,6 +64,12 @@ func (r *Resolver) keepBuild(ctx context.Context, req Request) (warnings []strin
 	return nil
 }
 
+// IsLost reports whether an image is from no registry, and no engine that answers has it.
+func (r *Resolver) IsLost(ctx context.Context, image *swarmv1.ResolvedImage) bool {
+	isHeld := func(id string) bool { return len(r.Engines.ResolveImage(ctx, id).IDs) > 0 }
+	return r.Engines != nil && image.GetDigest() == "" && !slices.ContainsFunc(image.GetIds(), isHeld)
+}
+
 func (r *Resolver) keep(ctx context.Context, image *swarmv1.ResolvedImage) error {
 	if r.Engines == nil || image.GetDigest() != "" || len(image.GetIds()) == 0 {
 		return nil

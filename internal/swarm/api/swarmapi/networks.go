@@ -2,6 +2,7 @@ package swarmapi
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
+	"github.com/skep/skep/internal/swarm/model/history"
 )
 
 // Manages reports whether this node is a manager, which knows the swarm's networks.
@@ -124,7 +126,7 @@ func (s *Router) RemoveNetwork(ctx context.Context, ref string) error {
 }
 
 // PruneNetworks removes unused swarm networks and returns their names. It never removes
-// the ingress network, which services may need later.
+// the ingress network, which services may need later, or one that the history of a stack names.
 func (s *Router) PruneNetworks(ctx context.Context, filters apifilter.Args) ([]string, error) {
 	before, err := pruneBefore(filters, time.Now())
 	if err != nil {
@@ -133,9 +135,16 @@ func (s *Router) PruneNetworks(ctx context.Context, filters apifilter.Args) ([]s
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	control, all, err := s.allNetworks(ctx)
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+	deploys := &swarmv1.ListResourcesRequest_Filters{Kind: history.Kind}
+	records, err := control.ListResources(ctx, &swarmv1.ListResourcesRequest{Filters: deploys})
 	if err != nil {
 		return nil, err
 	}
+	needed := history.Networks(slices.Values(records.GetResources()))
+	all = slices.DeleteFunc(all, func(n *swarmv1.Network) bool { return needed[n.GetId()] != "" })
 	var removed []string
 	for _, n := range all {
 		spec := n.GetSpec()

@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/api/users"
 	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -45,7 +46,7 @@ func Owns(path string) bool {
 		return true
 	}
 	if strings.HasPrefix(path+"/", users.Path+"/") || strings.HasPrefix(path+"/", drain.Path+"/") ||
-		path == volumestatus.FindPath {
+		strings.HasPrefix(path, history.StacksPath+"/") || path == volumestatus.FindPath {
 		return true
 	}
 	return path == WatchPath || path == LogsPath || path == serviceimage.CheckPath ||
@@ -55,6 +56,7 @@ func Owns(path string) bool {
 // Routes implements dockerapi.Router.
 func (s *Router) Routes() []dockerapi.Route {
 	const get, post, remove = http.MethodGet, http.MethodPost, http.MethodDelete
+	const deploys = history.StacksPath + "/{stack}/deploys"
 	secrets, configs := since(apiversion.Version{Major: 1, Minor: 25}), since(apiversion.Version{Major: 1, Minor: 30})
 	return []dockerapi.Route{
 		{Method: post, Path: "/swarm/init", Handler: s.initSwarm},
@@ -105,6 +107,11 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: post, Path: volumestatus.Path + "/{name:.*}/cancel-move", Handler: s.withVolumes(cancelVolumeMove)},
 		{Method: post, Path: volumestatus.Path + "/{name:.*}/use", Handler: s.withVolumes(useVolume)},
 		{Method: post, Path: volumestatus.Path + "/{name:.*}/give-up", Handler: s.withVolumes(giveUpVolume)},
+
+		{Method: get, Path: deploys, Handler: s.withHistory((*stackHistory).list)},
+		{Method: post, Path: deploys, Handler: s.withHistory((*stackHistory).begin)},
+		{Method: get, Path: deploys + "/{id}", Handler: s.withHistory((*stackHistory).release)},
+		{Method: post, Path: deploys + "/{id}", Handler: s.withHistory((*stackHistory).end)},
 
 		{Method: get, Path: users.Path, Handler: s.forAdmins(listUsers)},
 		{Method: post, Path: users.Path, Handler: s.forAdmins(s.addUser)},

@@ -17,9 +17,10 @@ import (
 // resolveImage stores in a spec which image it means. old is the spec that the client has started from; it and
 // serviceID are empty for a new service. A slow registry may take longer than controlTimeout, so the caller
 // must go on with a renewed call.
-func (c call) resolveImage(r *http.Request, spec, old *swarmv1.ServiceSpec, serviceID string) (warnings []string) {
-	if c.images == nil {
-		return nil
+func (c call) resolveImage(r *http.Request, spec, old *swarmv1.ServiceSpec, serviceID string) (warnings []string, _ error) {
+	isRestored, err := c.restoreImage(r, spec)
+	if err != nil || isRestored || c.images == nil {
+		return nil, err
 	}
 	// Clients look up the digest themselves since this version.
 	wantsDigest := dockerapi.VersionOf(r).Less(apiversion.Version{Major: 1, Minor: 30})
@@ -30,7 +31,7 @@ func (c call) resolveImage(r *http.Request, spec, old *swarmv1.ServiceSpec, serv
 		MayBeNamed:      skipsLookup(r),
 		KeepsImage:      r.URL.Query().Get(serviceimage.KeepParameter) == "1",
 		HasRunningTasks: func() bool { return c.mayHaveRunningTasks(r, serviceID) },
-	})
+	}), nil
 }
 
 // skipsLookup reports whether a request is from docker service update of version 29, which asks no registry for

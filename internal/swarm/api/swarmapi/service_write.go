@@ -79,7 +79,11 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	setRegistryAuth(spec, r.Header.Get(registryAuth))
-	warnings := append(c.resolveImage(r, spec, nil, ""), skeplabel.ServiceWarnings(spec)...)
+	warnings, err := c.resolveImage(r, spec, nil, "")
+	if err != nil {
+		return err
+	}
+	warnings = append(warnings, skeplabel.ServiceWarnings(spec)...)
 	c, cancel := c.renewed(r)
 	defer cancel()
 	made, err := createNamed(c, spec, dockerapi.Deployment(r))
@@ -144,7 +148,9 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		setRegistryAuth(request.Spec, cmp.Or(r.Header.Get(registryAuth), c.keptLogin(from, request.Spec)))
-		warnings = c.resolveImage(r, request.Spec, from, service.GetId())
+		if warnings, err = c.resolveImage(r, request.Spec, from, service.GetId()); err != nil {
+			return err
+		}
 	default:
 		return dockerapi.Invalid("unrecognized rollback option %s", given)
 	}

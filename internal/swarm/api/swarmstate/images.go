@@ -5,6 +5,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/history"
 )
 
 // NeededImages implements state.Swarm.
@@ -13,6 +14,9 @@ func (s *State) NeededImages() (refs []string) {
 		for _, spec := range []*swarmv1.ServiceSpec{service.GetSpec(), service.GetPreviousSpec()} {
 			refs = append(refs, neededImages(spec.GetTask().GetContainer())...)
 		}
+	}
+	for _, container := range history.Containers(s.view().Resources.ByKind(history.Kind)) {
+		refs = append(refs, neededImages(container)...)
 	}
 	return refs
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -29,6 +30,7 @@ func (a *API) allowedRoutes() []route {
 		get, head, post          = http.MethodGet, http.MethodHead, http.MethodPost
 		put, remove              = http.MethodPut, http.MethodDelete
 		reader, viewer, deployer = access.Reader, access.Viewer, access.Deployer
+		deploys                  = history.StacksPath + "/{stack}/deploys"
 		container                = "/containers/{name:.*}"
 	)
 	var all []route
@@ -50,6 +52,11 @@ func (a *API) allowedRoutes() []route {
 	allow(deployer, a.pass, post, "/services/{id}/update", "/secrets/{id}/update", "/configs/{id}/update")
 	allow(deployer, a.pass, post, "/secrets/{id}/compare")
 	allow(deployer, a.pass, remove, "/services/{id}", "/secrets/{id}", "/configs/{id}")
+
+	// These check the stack themselves.
+	allow(viewer, a.pass, get, deploys)
+	allow(deployer, a.pass, get, deploys+"/{id}")
+	allow(deployer, a.pass, post, deploys, deploys+"/{id}")
 
 	allow(reader, a.info, get, "/info")
 	allow(reader, a.events, get, "/events")

@@ -110,13 +110,18 @@ func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRe
 // RemoveService removes the service. Its tasks keep their addresses and ports until they have
 // ended.
 func (s *Server) RemoveService(ctx context.Context, req *swarmv1.RemoveServiceRequest) (*swarmv1.RemoveServiceResponse, error) {
+	var stack string
 	err := s.update(ctx, func(tx *store.Tx) error {
 		service, err := get(tx.Services, "service", req.GetServiceId())
 		if err != nil {
 			return err
 		}
+		stack = service.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]
 		return tx.Delete(service)
 	})
+	if err == nil && stack != "" {
+		s.removeHistory(context.WithoutCancel(ctx), stack)
+	}
 	return &swarmv1.RemoveServiceResponse{}, err
 }
 

@@ -30,6 +30,8 @@ type Capabilities struct {
 	Socket bool
 	// ReadSocket is set if the node supports the container label skep.socket=read. Other nodes would ignore it.
 	ReadSocket bool
+	// History is set if the node, as the leader, keeps what the histories of stacks need.
+	History bool
 	// MovesVolumes is set if managers can copy volumes from and to the node.
 	MovesVolumes bool
 	// Networks is set if the node has skep's overlay networks. The fields below are empty without it.
@@ -53,6 +55,7 @@ const (
 	pluginServiceLabel  = "Service label"
 	pluginTaskSocket    = "Task socket"
 	pluginVolumeMoves   = "Volume moves"
+	pluginHistory       = "Deploy history"
 	pluginNetwork       = "Network"
 	pluginTunnelAddress = "Network address"
 	pluginKey           = "Network key"
@@ -96,6 +99,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.Socket = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketRead:
 		c.ReadSocket = true
+	case kind == pluginHistory && name == "skep":
+		c.History = true
 	case kind == pluginVolumeMoves && name == "skep":
 		c.MovesVolumes = true
 	case kind == pluginNetwork && name == CarrierSkep:
@@ -127,6 +132,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.Compose, pluginServiceLabel, skeplabel.Compose)
 	add(c.Socket, pluginTaskSocket, skeplabel.SocketCluster)
 	add(c.ReadSocket, pluginTaskSocket, skeplabel.SocketRead)
+	add(c.History, pluginHistory, "skep")
 	add(c.MovesVolumes, pluginVolumeMoves, "skep")
 	add(c.Networks, pluginNetwork, CarrierSkep)
 	add(c.Networks, pluginTunnelAddress, c.TunnelAddress)

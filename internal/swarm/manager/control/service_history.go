@@ -1,0 +1,43 @@
+package control
+
+import (
+	"context"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/history"
+)
+
+// removeHistory removes the recorded deploys of a stack if it has no service. Each has a transaction of its own:
+// together, they may be too large for one.
+func (s *Server) removeHistory(ctx context.Context, stack string) {
+	for record := range s.store.View().Resources.ByKind(history.Kind) {
+		if record.GetAnnotations().GetLabels()[swarmv1.LabelStack] != stack {
+			continue
+		}
+		hasEnded := false
+		err := s.update(ctx, func(tx *store.Tx) error {
+			hasEnded = !hasService(tx.View, stack)
+			if current := tx.Resources.Get(record.GetId()); hasEnded && current != nil {
+				return tx.Delete(current)
+			}
+			return nil
+		})
+		if err != nil {
+			s.log.Error("cannot remove the history of a removed stack; its images stay until it is deployed again",
+				"stack", stack, "err", err)
+		}
+		if err != nil || !hasEnded {
+			return
+		}
+	}
+}
+
+func hasService(view *store.View, stack string) bool {
+	for service := range view.Services.Unordered() {
+		if service.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack] == stack {
+			return true
+		}
+	}
+	return false
+}
