@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/model/history"
 )
 
 // removalTime is how long a network may stay in use after its last service was removed.
@@ -28,8 +29,20 @@ func (d *Deployment) Apply(ctx context.Context) error {
 			return fmt.Errorf("%w; the stack was not changed", err)
 		}
 	}
+	end := d.begin(ctx)
+	outcome, err := d.change(ctx)
+	end(outcome)
+	if err != nil || !d.Plan.Changes {
+		return err
+	}
+	d.reportNewData(ctx)
+	return d.withTimeout(ctx, d.removeObjects)
+}
+
+// change makes the changes that can be undone, and waits for the services.
+func (d *Deployment) change(ctx context.Context) (history.Outcome, error) {
 	if err := d.provideData(ctx); err != nil {
-		return fmt.Errorf("%w; no service was changed", err)
+		return history.Failed, fmt.Errorf("%w; no service was changed", err)
 	}
 	forward := d.newRollout()
 	err := d.withTimeout(ctx, func(ctx context.Context) error {
@@ -45,16 +58,13 @@ func (d *Deployment) Apply(ctx context.Context) error {
 		forward.report(ctx, err != nil)
 	}
 	switch {
-	case err == nil && d.Plan.Changes:
-		d.reportNewData(ctx)
-		return d.withTimeout(ctx, d.removeObjects)
 	case err == nil:
-		return nil
+		return history.OK, nil
 	case ctx.Err() != nil:
-		return errors.New("interrupted: the swarm goes on with what it has got, and the next deploy does the rest")
+		return history.Unfinished, errInterrupted
 	}
 	if !d.cfg.Rollback || !forward.hasChangedAny() {
-		return err
+		return history.Failed, err
 	}
 	d.printf("Rolling back")
 	for _, v := range d.Plan.Volumes {
@@ -65,9 +75,9 @@ func (d *Deployment) Apply(ctx context.Context) error {
 	back := forward.reversed()
 	if failure := d.withTimeout(ctx, back.run); failure != nil {
 		back.report(ctx, true)
-		return fmt.Errorf("%w; %w", err, rollbackError(failure))
+		return history.Failed, fmt.Errorf("%w; %w", err, rollbackError(failure))
 	}
-	return fmt.Errorf("%w; the stack was rolled back", err)
+	return history.RolledBack, fmt.Errorf("%w; the stack was rolled back", err)
 }
 
 // provideImage runs a build if the plan has it. Otherwise it only gives the image its other tags, which a later
@@ -87,7 +97,10 @@ func (d *Deployment) provideImage(ctx context.Context, b *build.Build) error {
 	return nil
 }
 
-var errTimedOut = errors.New("timed out")
+var (
+	errTimedOut    = errors.New("timed out")
+	errInterrupted = errors.New("interrupted: the swarm goes on with what it has got, and the next deploy does the rest")
+)
 
 // rollbackError tells a rollback that has failed from one that the swarm is still working on.
 func rollbackError(err error) error {
@@ -188,13 +201,16 @@ func (d *Deployment) removeNetwork(ctx context.Context, id string) error {
 	}
 }
 
-// removeOldVersions removes the versions of the stack's secrets and configs that no service can be rolled back to.
+// removeOldVersions removes the versions of the stack's secrets and configs that no rollback needs.
 func (d *Deployment) removeOldVersions(ctx context.Context) error {
 	services, err := d.api.ServiceList(ctx, client.ServiceListOptions{})
 	if err != nil {
 		return err
 	}
-	used := plan.UsedBy(services.Items)
+	if err := d.read(ctx, d.readHistory); err != nil { // this deploy may have pushed out an older one
+		return err
+	}
+	used := plan.UsedBy(services.Items, d.state.History)
 	for _, c := range d.state.Contents {
 		isVersion := slices.ContainsFunc(d.stack.Contents, func(of stack.Content) bool { return !of.External && c.IsVersionOf(of) })
 		if !isVersion || used[c.ID] || c.Labels[stack.Label] != d.stack.Name {

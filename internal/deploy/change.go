@@ -1,11 +1,16 @@
 package deploy
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
 	"reflect"
+	"strconv"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -14,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -25,10 +31,10 @@ func (d *Deployment) create(ctx context.Context, s *step) (progress.Change, erro
 	if err != nil {
 		return 0, err
 	}
-	made, err := d.api.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: s.Spec, EncodedRegistryAuth: login})
+	warnings, err := d.createService(ctx, s.Spec, login)
 	// After a conflict, the service is another client's.
 	s.sent = !errdefs.IsConflict(err)
-	d.warn(s, made.Warnings)
+	d.warn(s, warnings)
 	return progress.Deployed, err
 }
 
@@ -37,12 +43,12 @@ func (d *Deployment) update(ctx context.Context, s *step) (progress.Change, erro
 	if err != nil {
 		return 0, err
 	}
-	return progress.Deployed, d.updateLatest(ctx, s, func(now swarm.Service) (*client.ServiceUpdateOptions, error) {
+	return progress.Deployed, d.updateLatest(ctx, s, func(now swarm.Service) (*serviceUpdate, error) {
 		if !isUnchanged(s.Old.Spec, now.Spec) {
 			return nil, errors.New("another client has changed it since the plan was made; deploy again")
 		}
 		s.sent = true
-		return &client.ServiceUpdateOptions{Spec: s.Spec, EncodedRegistryAuth: login}, nil
+		return &serviceUpdate{spec: s.Spec, login: login, restores: d.Plan.Restores != 0}, nil
 	})
 }
 
@@ -55,11 +61,11 @@ func (d *Deployment) renewLogins(ctx context.Context, steps []*step) error {
 		}
 		login, err := d.login(ctx, s.Old.Spec.TaskTemplate.ContainerSpec.Image)
 		if err == nil && login != "" {
-			err = d.updateLatest(ctx, s, func(now swarm.Service) (*client.ServiceUpdateOptions, error) {
+			err = d.updateLatest(ctx, s, func(now swarm.Service) (*serviceUpdate, error) {
 				if isResumedByUpdate(now) {
 					return nil, nil
 				}
-				return &client.ServiceUpdateOptions{Spec: now.Spec, EncodedRegistryAuth: login}, nil
+				return &serviceUpdate{spec: now.Spec, login: login}, nil
 			})
 		}
 		if s.Action == plan.Keep && errdefs.IsPermissionDenied(err) {
@@ -75,7 +81,7 @@ func (d *Deployment) renewLogins(ctx context.Context, steps []*step) error {
 func isResumedByUpdate(s swarm.Service) bool {
 	state := cmp.Or(s.UpdateStatus, &swarm.UpdateStatus{}).State
 	isPaused := state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused
-	return isPaused || stack.IsJob(s.Spec) && s.Spec.Labels[skeplabel.Schedule] == ""
+	return isPaused || stack.RunsOnce(s.Spec)
 }
 
 // isUnchanged reports whether two stored specs of a service are equal, apart from autoscaling.
@@ -102,21 +108,21 @@ func (d *Deployment) undo(ctx context.Context, s *step) (progress.Change, error)
 		s.status.State = progress.Done
 		return progress.RolledBack, nil
 	}
-	return progress.RolledBack, d.updateLatest(ctx, s, func(now swarm.Service) (*client.ServiceUpdateOptions, error) {
+	return progress.RolledBack, d.updateLatest(ctx, s, func(now swarm.Service) (*serviceUpdate, error) {
 		state := cmp.Or(now.UpdateStatus, &swarm.UpdateStatus{}).State
 		isRolledBack := state == swarm.UpdateStateRollbackStarted || state == swarm.UpdateStateRollbackCompleted
 		wasRefused := s.Action == plan.Update && isUnchanged(s.Old.Spec, now.Spec)
 		if isRolledBack || wasRefused || state == swarm.UpdateStateRollbackPaused {
 			return nil, nil
 		}
-		return &client.ServiceUpdateOptions{Spec: now.Spec, Rollback: "previous"}, nil
+		return &serviceUpdate{spec: now.Spec, rollback: "previous"}, nil
 	})
 }
 
 // updateLatest sends the update that decide returns for the latest version of a service; nil for none. The swarm
 // changes that version too, such as when an update ends, so updateLatest tries again after a conflict.
 func (d *Deployment) updateLatest(
-	ctx context.Context, s *step, decide func(swarm.Service) (*client.ServiceUpdateOptions, error),
+	ctx context.Context, s *step, decide func(swarm.Service) (*serviceUpdate, error),
 ) error {
 	var refusal error
 	var tried swarm.Version
@@ -125,18 +131,65 @@ func (d *Deployment) updateLatest(
 		if err != nil || refusal != nil && now.Service.Version == tried {
 			return cmp.Or(refusal, err)
 		}
-		options, err := decide(now.Service)
-		if options == nil {
+		update, err := decide(now.Service)
+		if update == nil {
 			return cmp.Or(refusal, err)
 		}
-		tried, options.Version = now.Service.Version, now.Service.Version
-		answer, err := d.api.ServiceUpdate(ctx, s.Old.ID, *options)
+		tried = now.Service.Version
+		warnings, err := d.updateService(ctx, s.Old.ID, tried, update)
 		if refusal = err; err == nil {
-			d.warn(s, answer.Warnings)
+			d.warn(s, warnings)
 			return nil
 		}
 	}
 	return refusal
+}
+
+// serviceUpdate is a request that updates a service.
+type serviceUpdate struct {
+	spec            swarm.ServiceSpec
+	login, rollback string
+	// restores is set if the spec is from the history.
+	restores bool
+}
+
+func (d *Deployment) createService(ctx context.Context, spec swarm.ServiceSpec, login string) (warnings []string, _ error) {
+	if d.Plan.Restores != 0 {
+		return d.restoreService(ctx, "/services/create", url.Values{}, spec, login)
+	}
+	made, err := d.api.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec, EncodedRegistryAuth: login})
+	return made.Warnings, err
+}
+
+func (d *Deployment) updateService(
+	ctx context.Context, id string, version swarm.Version, u *serviceUpdate,
+) (warnings []string, _ error) {
+	if u.restores {
+		return d.restoreService(ctx, "/services/"+id+"/update", url.Values{"version": {version.String()}}, u.spec, u.login)
+	}
+	options := client.ServiceUpdateOptions{Version: version, Spec: u.spec, EncodedRegistryAuth: u.login, Rollback: u.rollback}
+	answer, err := d.api.ServiceUpdate(ctx, id, options)
+	return answer.Warnings, err
+}
+
+// restoreService sends a spec to one of Docker's routes with history.ImageParameter, which Docker's client cannot add.
+func (d *Deployment) restoreService(
+	ctx context.Context, route string, query url.Values, spec swarm.ServiceSpec, login string,
+) (warnings []string, _ error) {
+	body, err := json.Marshal(spec)
+	if err != nil {
+		return nil, err
+	}
+	query.Set(history.ImageParameter, strconv.Itoa(d.Plan.Restores))
+	address := "http://skep/v" + d.api.ClientVersion() + route + "?" + query.Encode()
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	request.Header.Set("X-Registry-Auth", login)
+	var answer struct{ Warnings []string }
+	err = d.ask(request, &answer)
+	return answer.Warnings, err
 }
 
 func (d *Deployment) warn(s *step, warnings []string) {

@@ -2,10 +2,12 @@
 // the Docker API.
 //
 // composefile reads the files, stack translates them, and plan compares the result with the swarm. This package
-// reads that swarm's state and carries the plan out, while progress judges the services.
+// reads that swarm's state and carries the plan out, while progress judges the services. A rollback takes its
+// services from the stack's history instead of files.
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,6 +15,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/containerd/errdefs/pkg/errhttp"
 	"github.com/moby/moby/client"
 	"golang.org/x/mod/semver"
 
@@ -58,7 +61,7 @@ type Deployment struct {
 	cfg     Config
 	api     *client.Client
 	raw     *http.Client
-	project *composefile.Project
+	project *composefile.Project // nil for a rollback
 	stack   *stack.Stack
 	state   *plan.State
 	silence time.Duration // holderSilence, except in tests
@@ -71,8 +74,8 @@ func Prepare(ctx context.Context, cfg Config, project *composefile.Project) (*De
 	if err != nil {
 		return nil, err
 	}
-	d.project, d.state = project, &plan.State{Target: target}
-	if err := d.read(ctx, d.readUser, d.readServices, d.readVolumes, d.readSELinux); err != nil {
+	d.project, d.stack, d.state = project, &stack.Stack{Name: project.Name}, &plan.State{Target: target}
+	if err := d.read(ctx, d.readHistory, d.readUser, d.readServices, d.readVolumes, d.readSELinux); err != nil {
 		return nil, err
 	}
 	if err := d.read(ctx, d.findProject, d.findPublished); err != nil {
@@ -143,13 +146,23 @@ func (d *Deployment) ask(request *http.Request, into any) error {
 	}
 	defer response.Body.Close()
 	decoder := json.NewDecoder(io.LimitReader(response.Body, maxResponse))
-	if response.StatusCode == http.StatusOK {
+	if response.StatusCode == http.StatusOK || response.StatusCode == http.StatusCreated {
 		return decoder.Decode(into)
 	}
 	var refusal struct{ Message string }
 	_ = decoder.Decode(&refusal) // without it, the status remains
-	return fmt.Errorf("%s: %s: %s", request.URL.Path, response.Status, refusal.Message)
+	text := cmp.Or(refusal.Message, request.URL.Path+": "+response.Status)
+	return &statusError{kind: errhttp.ToNative(response.StatusCode), text: text}
 }
+
+// statusError is a manager's refusal, with the kind of its HTTP status.
+type statusError struct {
+	kind error
+	text string
+}
+
+func (e *statusError) Error() string { return e.text }
+func (e *statusError) Unwrap() error { return e.kind }
 
 func (d *Deployment) printf(format string, args ...any) {
 	fmt.Fprintln(d.cfg.Progress, plan.Printable(fmt.Sprintf(format, args...)))

@@ -42,7 +42,7 @@ func (d *Deployment) readServices(ctx context.Context, s *plan.State) error {
 	services, err := d.api.ServiceList(ctx, client.ServiceListOptions{})
 	s.Services, s.Deployed = services.Items, map[string]swarm.ServiceSpec{}
 	for _, service := range s.Services {
-		if service.Spec.Labels[stack.Label] == d.project.Name {
+		if service.Spec.Labels[stack.Label] == d.stack.Name {
 			s.Deployed[service.Spec.Name] = service.Spec
 		}
 	}
@@ -103,7 +103,7 @@ func (d *Deployment) readContents(ctx context.Context, s *plan.State) error {
 		return err
 	}
 	for _, c := range configs.Items {
-		stored := newStored(stack.Config, c.ID, c.Spec.Annotations, c.Spec.Templating)
+		stored := newStored(stack.Config, c.ID, c.Meta, c.Spec.Annotations, c.Spec.Templating)
 		if i := slices.IndexFunc(d.stack.Contents, stored.IsVersionOf); i >= 0 {
 			stored.HasData = bytes.Equal(c.Spec.Data, d.stack.Contents[i].Data)
 		}
@@ -114,7 +114,7 @@ func (d *Deployment) readContents(ctx context.Context, s *plan.State) error {
 		return err
 	}
 	for _, secret := range secrets.Items {
-		stored := newStored(stack.Secret, secret.ID, secret.Spec.Annotations, secret.Spec.Templating)
+		stored := newStored(stack.Secret, secret.ID, secret.Meta, secret.Spec.Annotations, secret.Spec.Templating)
 		i := slices.IndexFunc(d.stack.Contents, stored.IsVersionOf)
 		if i >= 0 && !d.stack.Contents[i].External && stored.Labels[stack.Label] == d.stack.Name {
 			if stored.HasData, err = d.secretHasData(ctx, s.Target, stored, d.stack.Contents[i].Data); err != nil {
@@ -126,8 +126,8 @@ func (d *Deployment) readContents(ctx context.Context, s *plan.State) error {
 	return nil
 }
 
-func newStored(kind stack.Kind, id string, a swarm.Annotations, templating *swarm.Driver) plan.Stored {
-	stored := plan.Stored{Kind: kind, ID: id, Name: a.Name, Labels: a.Labels}
+func newStored(kind stack.Kind, id string, meta swarm.Meta, a swarm.Annotations, templating *swarm.Driver) plan.Stored {
+	stored := plan.Stored{Kind: kind, ID: id, Name: a.Name, Version: meta.Version.Index, Labels: a.Labels}
 	if templating != nil {
 		stored.Templating = templating.Name
 	}

@@ -29,6 +29,7 @@ type Content struct {
 type Stored struct {
 	Kind       stack.Kind
 	ID, Name   string
+	Version    uint64
 	Labels     map[string]string
 	Templating string
 	// HasData is set if it is a version of one in the stack, and has the same data.

@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -32,6 +33,8 @@ const (
 // Plan is what a deploy does. Its JSON is the output of --json, and has no secret's data. Fields are only added.
 type Plan struct {
 	Stack string
+	// Restores is the number of the deploy that a rollback goes back to, or else 0.
+	Restores int `json:",omitempty"`
 	// Changes is false if the swarm is as the files say.
 	Changes  bool
 	Builds   []string // images
@@ -84,6 +87,8 @@ type State struct {
 	Volumes map[string]Volume
 	// Paths has the nodes' answers about the paths that the stack mounts.
 	Paths map[string][]volumestatus.Found
+	// History is nil if the swarm keeps none.
+	History *history.History
 }
 
 // planner collects a plan, and the reasons why it cannot be carried out.
@@ -101,9 +106,8 @@ type planner struct {
 // New returns the plan for a stack. With prune, it removes what the stack has in the swarm, but no longer in its
 // files. The error names all that the swarm would refuse.
 func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
-	p := &planner{want: want, have: have, prune: prune, contents: map[string]Content{}}
-	p.homes, p.linked = map[string]int{}, map[string]string{}
-	p.Plan = &Plan{Stack: want.Name, Warnings: slices.Clone(want.Warnings), Notes: slices.Clone(want.Notes)}
+	p := newPlanner(want, have)
+	p.prune = prune
 	p.planNetworks()
 	p.planContents()
 	p.planData()
@@ -119,6 +123,13 @@ func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
 		slices.ContainsFunc(p.Contents, func(c Content) bool { return c.Action != Keep }) ||
 		slices.ContainsFunc(p.Services, func(s *Service) bool { return s.Action != Keep })
 	return p.Plan, errors.Join(p.problems...)
+}
+
+func newPlanner(want *stack.Stack, have *State) *planner {
+	return &planner{
+		Plan: &Plan{Stack: want.Name, Warnings: slices.Clone(want.Warnings), Notes: slices.Clone(want.Notes)},
+		want: want, have: have, contents: map[string]Content{}, homes: map[string]int{}, linked: map[string]string{},
+	}
 }
 
 func (p *planner) refuse(format string, args ...any) {
@@ -179,12 +190,12 @@ func (p *planner) planBuilds() {
 }
 
 // planLeftovers handles the stack's objects that its files no longer have. Secrets, configs and networks stay
-// while a service may be rolled back to them.
+// while a service or the stack may be rolled back to them.
 func (p *planner) planLeftovers() {
 	var remaining []swarm.Service
 	for _, s := range p.have.Services {
 		switch {
-		case !p.isOwn(s.Spec.Labels), slices.ContainsFunc(p.Services, func(o *Service) bool { return o.Name == s.Spec.Name }):
+		case !p.isOwn(s.Spec.Labels), p.planned(s.Spec.Name) != nil:
 			remaining = append(remaining, s)
 		case slices.Contains(p.want.Inactive, s.Spec.Name):
 			remaining = append(remaining, s)
@@ -201,7 +212,7 @@ func (p *planner) planLeftovers() {
 	if !p.prune {
 		return
 	}
-	used := UsedBy(remaining)
+	used := UsedBy(remaining, p.have.History)
 	for _, n := range p.have.Networks {
 		isWanted := slices.ContainsFunc(p.want.Networks, func(o stack.Network) bool { return o.Name == n.Name })
 		if p.isOwn(n.Labels) && n.Scope == "swarm" && !isWanted && !used[n.ID] {
@@ -215,9 +226,15 @@ func (p *planner) planLeftovers() {
 	}
 }
 
-// UsedBy returns the IDs of the networks, secrets and configs in the current and previous specs of services.
-func UsedBy(services []swarm.Service) map[string]bool {
+// UsedBy returns the IDs of the networks, secrets and configs in the current and previous specs of services, and
+// in a history, which may be nil.
+func UsedBy(services []swarm.Service, h *history.History) map[string]bool {
 	used := map[string]bool{}
+	if h != nil {
+		for _, id := range h.InUse {
+			used[id] = true
+		}
+	}
 	for _, s := range services {
 		for _, spec := range []*swarm.ServiceSpec{&s.Spec, s.PreviousSpec} {
 			if spec == nil || spec.TaskTemplate.ContainerSpec == nil {

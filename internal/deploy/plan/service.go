@@ -150,6 +150,9 @@ func (p *planner) setReferences(c *swarm.ContainerSpec) {
 
 // setImage writes the image so that the tasks are replaced if, and only if, its name means another one now.
 func (p *planner) setImage(s *Service, want *stack.Service) error {
+	if p.Restores != 0 {
+		return nil // see restoreImage
+	}
 	task, isBuilt := &s.Spec.TaskTemplate, want.Built
 	name := task.ContainerSpec.Image
 	check := p.have.Images[name]

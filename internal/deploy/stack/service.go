@@ -115,6 +115,11 @@ func IsJob(spec swarm.ServiceSpec) bool {
 	return spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil
 }
 
+// RunsOnce reports whether a service is a job without a schedule, such as a migration.
+func RunsOnce(spec swarm.ServiceSpec) bool {
+	return IsJob(spec) && spec.Labels[skeplabel.Schedule] == ""
+}
+
 func (w *workload) isManual() bool { return w.triggers != nil && len(w.triggers.Schedule) == 0 }
 
 func (w *workload) mode() swarm.ServiceMode {

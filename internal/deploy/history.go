@@ -1,0 +1,183 @@
+package deploy
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/docker/dockerhost"
+	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/model/history"
+)
+
+// ErrNoHistory is returned for Docker's swarm mode, and for managers of skep 0.3.0 and earlier.
+var ErrNoHistory = errors.New("this swarm keeps no history of deploys: that needs skep on all managers, newer than " +
+	"0.3.0. To undo the last update of one service, run docker service rollback SERVICE")
+
+// History returns the last deploys of a stack.
+func History(ctx context.Context, api *client.Client, stack string) (history.History, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	d := &Deployment{api: api, raw: dockerhost.RawClient(api)}
+	return d.fetchHistory(ctx, stack)
+}
+
+func (d *Deployment) fetchHistory(ctx context.Context, name string) (h history.History, err error) {
+	err = d.send(ctx, http.MethodGet, history.Path(name), http.NoBody, &h)
+	if errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) {
+		return h, ErrNoHistory
+	}
+	// An older manager leaves the routes that it does not know to admins.
+	var user *access.User
+	if errdefs.IsPermissionDenied(err) && d.send(ctx, http.MethodGet, access.SelfPath, http.NoBody, &user) == nil {
+		if user != nil && user.Role.Includes(access.Viewer) && user.Sees(map[string]string{stack.Label: name}) {
+			return h, ErrNoHistory
+		}
+	}
+	return h, err
+}
+
+// readHistory leaves the history nil if the swarm keeps none, or if the plan will refuse the user.
+func (d *Deployment) readHistory(ctx context.Context, s *plan.State) error {
+	if !s.Skep {
+		return nil
+	}
+	h, err := d.fetchHistory(ctx, d.stack.Name)
+	if err == nil {
+		s.History = &h
+	}
+	if errors.Is(err, ErrNoHistory) || errdefs.IsPermissionDenied(err) {
+		return nil
+	}
+	return err
+}
+
+// isRecorded reports whether the deployment gets an entry in the history. Without changes, it does if it is a rollback,
+// so that the next one goes further, or if the history does not have what the stack runs.
+func (d *Deployment) isRecorded() bool {
+	h := d.state.History
+	if h == nil {
+		return false
+	}
+	if d.Plan.Changes || d.Plan.Restores != 0 || len(h.Deploys) == 0 {
+		return true
+	}
+	return h.Deploys[0].Outcome == history.Failed || h.Deploys[0].Outcome == history.Unfinished
+}
+
+// begin adds the deployment to the history, and returns the function that records its outcome. A failure of either is
+// no reason to keep a release from its users.
+func (d *Deployment) begin(ctx context.Context) (end func(history.Outcome)) {
+	record := func(route string, body any) (entry history.Deploy, ok bool) {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+		text, _ := json.Marshal(body) // it has only strings and numbers
+		err := d.send(ctx, http.MethodPost, route, bytes.NewReader(text), &entry)
+		// A first deploy that is undone removes the stack, and so its history.
+		if err != nil && !errdefs.IsNotFound(err) {
+			d.printf("Warning: this deploy is not recorded, so skep rollback cannot return to it: %v", err)
+		}
+		return entry, err == nil
+	}
+	if !d.isRecorded() {
+		return func(history.Outcome) {}
+	}
+	route := history.Path(d.stack.Name)
+	entry, hasBegun := record(route, history.Deploy{Restores: d.Plan.Restores, Changes: changesOf(d.Plan)})
+	return func(outcome history.Outcome) {
+		if hasBegun && ctx.Err() == nil {
+			record(fmt.Sprint(route, "/", entry.Number), history.End{Outcome: outcome, Services: orderOf(d.Plan)})
+		}
+	}
+}
+
+// changesOf returns the names of the fields that a plan changes. Of their values, it has only the image.
+func changesOf(p *plan.Plan) (changes []history.Change) {
+	for _, s := range p.Services {
+		if s.Action == plan.Keep {
+			continue
+		}
+		c := history.Change{Service: s.Name, Action: string(s.Action)}
+		for _, f := range s.Fields {
+			if name, _, _ := strings.Cut(f.Path, "."); name != "Image" && !slices.Contains(c.Fields, name) {
+				c.Fields = append(c.Fields, name)
+			}
+		}
+		isImage := func(f plan.Field) bool { return f.Path == "Image" }
+		if s.Action == plan.Create || slices.ContainsFunc(s.Fields, isImage) {
+			c.Image = s.Spec.TaskTemplate.ContainerSpec.Image
+		}
+		changes = append(changes, c)
+	}
+	return changes
+}
+
+// orderOf returns history.End.Services. It leaves out the jobs that run once, and keeps the order that they imply.
+func orderOf(p *plan.Plan) map[string][]string {
+	order, beforeJob := map[string][]string{}, map[string][]string{}
+	for _, s := range p.Services {
+		var after []string
+		for _, name := range s.After {
+			if _, isRestored := order[name]; isRestored {
+				after = append(after, name)
+			}
+			after = append(after, beforeJob[name]...)
+		}
+		slices.Sort(after)
+		switch after = slices.Compact(after); {
+		case s.Action == plan.Remove:
+		case stack.RunsOnce(s.Spec):
+			beforeJob[s.Name] = after
+		default:
+			order[s.Name] = after
+		}
+	}
+	return order
+}
+
+// PrepareRollback is like Prepare, and plans the return of a stack to one of its deploys. The number 0 stands for
+// [history.History.Previous]. It uses neither cfg.Build nor cfg.Prune.
+func PrepareRollback(ctx context.Context, cfg Config, name string, number int) (*Deployment, error) {
+	d := &Deployment{cfg: cfg, api: cfg.API, raw: dockerhost.RawClient(cfg.API), stack: &stack.Stack{Name: name}}
+	h, err := History(ctx, cfg.API, name)
+	if err != nil {
+		return nil, err
+	}
+	number = cmp.Or(number, h.Previous())
+	switch target, isKept := h.Find(number); {
+	case number == 0:
+		return nil, fmt.Errorf("the stack %s has no earlier deploy that has succeeded; see skep history", name)
+	case !isKept:
+		return nil, fmt.Errorf("the history of the stack %s has no deploy %d; see skep history", name, number)
+	case target.Outcome != history.OK:
+		return nil, fmt.Errorf("deploy %d has not succeeded (%s), so it was not kept; see skep history", number, target.Outcome)
+	}
+	target, err := d.readTarget(ctx)
+	if err != nil {
+		return nil, err
+	}
+	d.state = &plan.State{Target: target, History: &h}
+	var release history.Release
+	readRelease := func(ctx context.Context, _ *plan.State) error {
+		return d.send(ctx, http.MethodGet, fmt.Sprint(history.Path(name), "/", number), http.NoBody, &release)
+	}
+	if err := d.read(ctx, readRelease, d.readUser, d.readServices, d.readVolumes); err != nil {
+		return nil, err
+	}
+	if err := d.read(ctx, d.readTasks, d.readNetworks, d.readContents); err != nil {
+		return nil, err
+	}
+	d.Plan, err = plan.NewRollback(name, &release, d.state)
+	return d, err
+}

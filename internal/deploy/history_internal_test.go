@@ -1,0 +1,76 @@
+package deploy
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/model/history"
+)
+
+func TestHistory_tellsAnOlderSwarmFromAForeignStack(t *testing.T) {
+	for _, c := range []struct {
+		status int
+		stack  string
+		isOld  bool
+	}{{404, "shop", true}, {501, "shop", true}, {403, "shop", true}, {403, "bank", false}, {503, "shop", false}} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != access.SelfPath {
+				w.WriteHeader(c.status)
+			}
+			_, _ = io.WriteString(w, `{"Name":"ci","Role":"deployer","Stacks":["shop"]}`)
+		}))
+		t.Cleanup(server.Close)
+		api, err := client.New(client.WithHost("tcp://"+server.Listener.Addr().String()), client.WithAPIVersion("1.44"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := History(t.Context(), api, c.stack); err == nil || errors.Is(err, ErrNoHistory) != c.isOld {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}
+
+func TestIsRecorded_withoutChangesOnlyIfTheHistoryLacksWhatRuns(t *testing.T) {
+	for last, want := range map[history.Outcome]bool{
+		"": true, history.Failed: true, history.Unfinished: true, history.OK: false, history.RolledBack: false,
+	} {
+		h := &history.History{}
+		if last != "" {
+			h.Deploys = []history.Deploy{{Outcome: last}}
+		}
+		if d := (&Deployment{Plan: &plan.Plan{}, state: &plan.State{History: h}}); d.isRecorded() != want {
+			t.Errorf("after %q: got %t", last, !want)
+		}
+	}
+}
+
+func TestOrderOf_keepsTheOrderThatAMigrationImplies(t *testing.T) {
+	job := swarm.ServiceSpec{Mode: swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}}}
+	p := &plan.Plan{Services: []*plan.Service{
+		{Name: "db"},
+		{Name: "migrate", Spec: job, After: []string{"db"}},
+		{Name: "web", After: []string{"migrate"}},
+		{Name: "old", Action: plan.Remove},
+	}}
+	if got := fmt.Sprint(orderOf(p)); got != "map[db:[] web:[db]]" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestChangesOf_hasNoValuesAndNoNamesOfVariables(t *testing.T) {
+	fields := []plan.Field{{Path: "Args", To: "--password=x"}, {Path: "Env.A", To: "x"}, {Path: "Env.B", To: "x"}}
+	changes := changesOf(&plan.Plan{Services: []*plan.Service{{Name: "web", Action: plan.Update, Fields: fields}}})
+	if got := strings.Trim(fmt.Sprint(changes), "[]"); got != "update web (Args, Env)" {
+		t.Errorf("got %s", got)
+	}
+}
