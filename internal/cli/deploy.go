@@ -47,11 +47,8 @@ Without STACK, the stack has the name of the project.
   skep deploy --dry-run --json`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if f.json && !f.dryRun {
-				return errors.New("--json needs --dry-run")
-			}
-			if f.config.Timeout <= 0 {
-				return errors.New("--timeout must be more than 0")
+			if err := f.check(); err != nil {
+				return err
 			}
 			f.project.Name = strings.Join(args, "")
 			return f.run(cmd)
@@ -65,14 +62,30 @@ Without STACK, the stack has the name of the project.
 	flags.StringArrayVar(&f.project.Profiles, "profile", nil, "`NAME` of a profile to activate (default: $COMPOSE_PROFILES)")
 	flags.StringVar(&f.project.Directory, "project-directory", "",
 		"`DIRECTORY` to which paths are relative (default: that of the first file)")
+	flags.BoolVar(&f.config.Prune, "prune", false, "remove the stack's services, networks, secrets and configs that the files lack")
+	flags.BoolVar(&f.config.Rollback, "rollback", false, "after a failure, roll back all services that this deploy has changed")
+	f.addPlanFlags(cmd)
+	return cmd
+}
+
+// addPlanFlags adds the flags that skep rollback has too.
+func (f *deployFlags) addPlanFlags(cmd *cobra.Command) {
+	flags := cmd.Flags()
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only show the plan; the exit status is 2 if it has changes")
 	flags.BoolVar(&f.json, "json", false, "with --dry-run, print the plan as JSON")
 	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
-	flags.BoolVar(&f.config.Prune, "prune", false, "remove the stack's services, networks, secrets and configs that the files lack")
-	flags.BoolVar(&f.config.Rollback, "rollback", false, "after a failure, roll back all services that this deploy has changed")
 	flags.DurationVar(&f.config.Timeout, "timeout", 10*time.Minute, "how long to wait for the services, without builds")
 	flags.BoolVar(&f.withLogin, "with-registry-auth", false, "store your logins to registries with the services")
-	return cmd
+}
+
+func (f *deployFlags) check() error {
+	if f.json && !f.dryRun {
+		return errors.New("--json needs --dry-run")
+	}
+	if f.config.Timeout <= 0 {
+		return errors.New("--timeout must be more than 0")
+	}
+	return nil
 }
 
 func (f *deployFlags) run(cmd *cobra.Command) error {
@@ -94,7 +107,17 @@ func (f *deployFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("Plan for the stack %s at %s:\n%s", d.Plan.Stack, endpoint, d.Plan)
+	return f.carryOut(cmd, d, endpoint)
+}
+
+// carryOut shows a plan, and applies it unless the flags or the user say no.
+func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment, endpoint *dockerhost.Endpoint) (err error) {
+	ctx, out := cmd.Context(), cmd.OutOrStdout()
+	title := fmt.Sprintf("Plan for the stack %s at %s", d.Plan.Stack, endpoint)
+	if d.Plan.Restores != 0 {
+		title += fmt.Sprintf(", back to deploy %d", d.Plan.Restores)
+	}
+	text := fmt.Sprintf("%s:\n%s", title, d.Plan)
 	if !d.Plan.Changes {
 		text += "Nothing to change.\n"
 	}
@@ -127,13 +150,8 @@ func (f *deployFlags) connect(out io.Writer, project *composefile.Project) (*doc
 	if err != nil {
 		return nil, err
 	}
-	if f.withLogin {
-		logins, err := registrylogin.Open(endpoint.ConfigDir)
-		if err == nil {
-			f.config.Login = logins.Login
-		} else if !errors.Is(err, os.ErrNotExist) { // without the file, the user has no logins
-			return nil, fmt.Errorf("--with-registry-auth: %w", err)
-		}
+	if err := f.openLogins(endpoint); err != nil {
+		return nil, err
 	}
 	f.config.Progress = out
 	f.config.Build = func(ctx context.Context, b *build.Build) error {
@@ -141,6 +159,19 @@ func (f *deployFlags) connect(out io.Writer, project *composefile.Project) (*doc
 	}
 	f.config.API, err = endpoint.Connect()
 	return endpoint, err
+}
+
+func (f *deployFlags) openLogins(endpoint *dockerhost.Endpoint) error {
+	if !f.withLogin {
+		return nil
+	}
+	logins, err := registrylogin.Open(endpoint.ConfigDir)
+	if err == nil {
+		f.config.Login = logins.Login
+	} else if !errors.Is(err, os.ErrNotExist) { // without the file, the user has no logins
+		return fmt.Errorf("--with-registry-auth: %w", err)
+	}
+	return nil
 }
 
 // composeWarnings prints each warning of compose-go once, as a plain line. It holds those that it has printed.

@@ -121,6 +121,8 @@ Flags can be written with one dash or two: -strategy binpack is the same as
 		newDeployCommand(),
 		newLogsCommand(),
 		newForwardCommand(),
+		newHistoryCommand(),
+		newRollbackCommand(),
 	)
 	addGroup(root, "swarm", "Run a swarm", newSocketCommand(), newDaemonCommand(),
 		newTakeoverCommand(), newUICommand(), newImageCommand(), newVolumeCommand(), newUserCommand(), newDrainCommand())

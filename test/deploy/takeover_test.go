@@ -90,6 +90,9 @@ func TestDeploy_onDockersSwarm(t *testing.T) {
 		p.deploy(t, succeeded, withLogin)
 		must(t, p.request(t.Context(), n1, apiPort))
 		p.wantNoChange(t, withLogin)
+		for _, command := range []string{"history", "rollback"} {
+			must(t, contains(p.run(t, failed, p.exe, command), "keeps no history"))
+		}
 
 		store := p.running(t, "new_store")
 		p.write(t, "password.txt", "second password\n")

@@ -37,6 +37,7 @@ func TestUsers(t *testing.T) {
 	}{
 		{"the file works with every manager", s.testFile},
 		{"no update returns to a bind mount", s.testNoWayBack},
+		{"a rollback brings back nothing forbidden", s.testRollback},
 		{"expensive templates are refused", s.testTemplates},
 		{"a name of another stack is refused", s.testNames},
 		{"rm ends streams and revokes for good", s.testRemove},
@@ -277,6 +278,7 @@ func (s *swarm) testRestore(t *testing.T, ci *usertest.User) {
 	n.start(t)
 	eventually(t, func() error { return n.get(ci) })
 	must(t, labtest.Get(n.admin.Host, "/services/shop_web", nil))
+	must(t, labtest.Get(n.admin.Host, "/skep/stacks/wiki/deploys/1", nil)) // of testRollback
 	must(t, s.ping(t, n, 2380, s.n1.certificate(t)))
 	if s.ping(t, n, 2380, ci.TLS.Certificates[0]) == nil {
 		t.Error("--tlsverify accepts the certificate of a user")
