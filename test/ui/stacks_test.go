@@ -78,6 +78,7 @@ func deployStack(t *testing.T, c *cluster, b *browser) {
 	b.picture(t, "stacks")
 	b.press(t, "shop")
 	b.wantText(t, "#summary", "3 of 3")
+	b.wantText(t, "#rows [data-label=Nodes]", "n2")
 	b.wantText(t, "#stack-volumes", "shop_data")
 	b.eventually(t, "two arrows", "document.querySelectorAll('svg .waits').length === 2")
 	b.picture(t, "stack")
@@ -85,6 +86,8 @@ func deployStack(t *testing.T, c *cluster, b *browser) {
 	for _, service := range []string{"db", "cache", "web"} {
 		b.wantText(t, "#log-lines", service+" knows sesame")
 	}
+
+	rollStackBack(t, b)
 
 	b.press(t, "shop")
 	b.press(t, "Remove")
@@ -104,4 +107,30 @@ func deployStack(t *testing.T, c *cluster, b *browser) {
 		_, err := c.api.VolumeRemove(t.Context(), "shop_data", client.VolumeRemoveOptions{})
 		return err
 	})
+}
+
+// rollStackBack deploys another secret, and returns to the first deploy. It begins and ends on the logs of the stack.
+func rollStackBack(t *testing.T, b *browser) {
+	t.Helper()
+	b.press(t, "shop")
+	b.press(t, "Deploy")
+	b.paste(t, "Compose file", shopFile)
+	b.paste(t, "Variables", "WORD=barley\n")
+	b.press(t, "Show the plan")
+	b.press(t, "Apply this plan")
+	b.wantText(t, "#outcome", "was deployed")
+	b.press(t, "shop")
+	b.wantText(t, "#h-2", "update shop_web")
+	b.press(t, "Roll back")
+	b.wantText(t, "h1", "back to deploy 1")
+	b.wantText(t, "#plan .notice", "data does not go back, and no migration is undone")
+	b.picture(t, "rollback")
+	b.press(t, "Apply this plan")
+	b.wantText(t, "#outcome", "was rolled back")
+	b.press(t, "shop")
+	b.wantText(t, "#h-3", "back to deploy 1")
+	b.picture(t, "history")
+	b.press(t, "Logs")
+	b.eventually(t, "the first secret after the second",
+		"/web knows barley.*web knows sesame/s.test(document.querySelector('#log-lines').innerText)")
 }

@@ -1,4 +1,5 @@
-// Package deployments plans pasted Compose files as skep deploy does, and carries the plans out in the background.
+// Package deployments plans pasted Compose files as skep deploy does, and rollbacks as skep rollback does. It carries
+// the plans out in the background.
 //
 // A [Runner] keeps nothing of a plan that was only shown: the browser sends the text again, with the plan's digest.
 // It keeps the specs and secrets of a deployment until that ends.
@@ -55,6 +56,7 @@ type Prepared struct {
 // Status is a snapshot of a deployment.
 type Status struct {
 	ID, Stack      string
+	Restores       int       // the number of the deploy that a rollback goes back to, or 0
 	Started, Ended time.Time // Ended is zero while it runs
 	Lines          []string  // of progress, the oldest first
 	Dropped        int       // number of lines before those
@@ -72,9 +74,10 @@ type Runner struct {
 	changed  wake.Broadcast
 	workers  sync.WaitGroup
 
-	mu     sync.Mutex    // guards the fields below, and those of each deployment
-	all    []*deployment // the newest first
-	closed bool
+	mu        sync.Mutex    // guards the fields below, and those of each deployment
+	all       []*deployment // the newest first
+	closed    bool
+	histories map[string]cachedHistory // by stack
 }
 
 type deployment struct {
@@ -84,7 +87,7 @@ type deployment struct {
 
 // New returns a Runner that deploys through api.
 func New(api *client.Client) *Runner {
-	return &Runner{api: api, planning: make(chan struct{}, maxPlanning)}
+	return &Runner{api: api, planning: make(chan struct{}, maxPlanning), histories: map[string]cachedHistory{}}
 }
 
 // Run blocks until ctx is done. Then it interrupts all deployments, and waits for them.
@@ -102,27 +105,47 @@ func (r *Runner) Run(ctx context.Context) error {
 
 // Prepare returns the plan for a request, and changes nothing. Its error has a line for each refusal.
 func (r *Runner) Prepare(ctx context.Context, request Request) (*Prepared, error) {
+	var unset []string
+	p, err := r.prepare(ctx, func(config deploy.Config) (*deploy.Deployment, error) {
+		project, err := composefile.LoadPasted(ctx, request.Pasted)
+		if err != nil {
+			return nil, err
+		}
+		config.Prune, config.Rollback, unset = request.Prune, request.Rollback, project.Unset
+		return deploy.Prepare(ctx, config, project)
+	})
+	if err != nil && len(unset) > 0 {
+		return nil, fmt.Errorf("%w\nthese variables are not set: %s", err, strings.Join(unset, ", "))
+	} else if err != nil {
+		return nil, err
+	}
+	p.Unset = unset
+	return p, nil
+}
+
+// PrepareRollback is like Prepare, for the return of a stack to the deploy with a number.
+func (r *Runner) PrepareRollback(ctx context.Context, stack string, number int) (*Prepared, error) {
+	return r.prepare(ctx, func(config deploy.Config) (*deploy.Deployment, error) {
+		return deploy.PrepareRollback(ctx, config, stack, number)
+	})
+}
+
+// prepare calls makePlan as soon as fewer than maxPlanning plans are being made.
+func (r *Runner) prepare(ctx context.Context, makePlan func(deploy.Config) (*deploy.Deployment, error)) (*Prepared, error) {
 	select {
 	case r.planning <- struct{}{}:
 		defer func() { <-r.planning }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	project, err := composefile.LoadPasted(ctx, request.Pasted)
+	out := &output{runner: r}
+	// It has no Login and no Build, which would use this machine's files.
+	d, err := makePlan(deploy.Config{API: r.api, Timeout: timeout, Progress: out})
 	if err != nil {
 		return nil, err
 	}
-	out := &output{runner: r}
-	// It has no Login and no Build, which would use this machine's files.
-	config := deploy.Config{API: r.api, Prune: request.Prune, Rollback: request.Rollback, Timeout: timeout, Progress: out}
-	d, err := deploy.Prepare(ctx, config, project)
-	if err != nil && len(project.Unset) > 0 {
-		return nil, fmt.Errorf("%w\nthese variables are not set: %s", err, strings.Join(project.Unset, ", "))
-	} else if err != nil {
-		return nil, err
-	}
 	digest, err := d.Plan.Digest()
-	return &Prepared{Plan: d.Plan, Digest: digest, Unset: project.Unset, apply: d.Apply, output: out}, err
+	return &Prepared{Plan: d.Plan, Digest: digest, apply: d.Apply, output: out}, err
 }
 
 // Start begins a deployment, and returns its ID. It runs until it ends, Stop is called, or Run returns.
@@ -134,7 +157,7 @@ func (r *Runner) Start(p *Prepared) (id string, err error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &deployment{Status{ID: strings.ToLower(rand.Text()[:12]), Stack: p.Plan.Stack, Started: time.Now()}, cancel}
-	p.output.deployment = d
+	d.Restores, p.output.deployment = p.Plan.Restores, d
 	r.all = slices.Insert(r.all, 0, d)
 	for i := len(r.all) - 1; len(r.all) > maxKept; i-- {
 		if !r.all[i].Running() {
@@ -171,6 +194,7 @@ func (r *Runner) admit(stack string) error {
 func (r *Runner) finish(d *deployment, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	delete(r.histories, d.Stack)
 	d.Ended, d.Stopped = time.Now(), d.Stopped && err != nil
 	if err != nil {
 		d.Problem = shorten(err.Error(), 10*maxLine)

@@ -23,7 +23,7 @@ type inspected struct {
 	Toggle      string                  // address of the same page with the values shown, or hidden again
 }
 
-// inspect completes a page with what only the definitions of services show.
+// inspect completes a page with what views lack: the definitions of services, and the histories of stacks.
 func (h *handler) inspect(ctx context.Context, p *page, address *url.URL) {
 	h.limitTerminals(ctx, p)
 	switch data := p.Data.(type) {
@@ -37,6 +37,9 @@ func (h *handler) inspect(ctx context.Context, p *page, address *url.URL) {
 			isFile := func(u use) bool { return u.Name == "Secrets" || u.Name == "Configs" }
 			data.Uses = slices.DeleteFunc(data.Uses, isFile)
 		}
+		p.Data = data
+	case stackPage:
+		data.History = h.historyOf(ctx, p.View, data.Name)
 		p.Data = data
 	case *model.Task:
 		if data.Service == nil {

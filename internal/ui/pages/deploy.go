@@ -26,6 +26,11 @@ type deployForm struct {
 	deployments.Request
 	Stacks   []string // that the user may deploy; none for all
 	Uploaded string   // the folder as JSON, which the browser sends again with each request
+	proposal
+}
+
+// proposal is a plan that waits for the user's approval, or the reasons why there is none.
+type proposal struct {
 	Refusals []string
 	Prepared *deployments.Prepared // nil if there is no plan
 	Outdated bool                  // the user has applied another plan
@@ -36,8 +41,8 @@ func (*deployForm) FolderMiB() int     { return composefile.MaxFolderSize >> 20 
 func (*deployForm) FolderEntries() int { return composefile.MaxFolderEntries }
 
 // Steps returns the text of the plan, without the parts that the page shows apart.
-func (f *deployForm) Steps() string {
-	steps := *f.Prepared.Plan
+func (p *proposal) Steps() string {
+	steps := *p.Prepared.Plan
 	steps.Volumes, steps.Warnings, steps.Notes = nil, nil, nil
 	return steps.String()
 }
@@ -88,28 +93,36 @@ func (h *handler) deploy(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		form.Prepared, err = h.options.Deployments.Prepare(r.Context(), form.Request)
 	}
+	if status := h.startIfApproved(w, r, &form.proposal, err); status != http.StatusSeeOther {
+		h.writeDeploy(w, status, "deploy", form)
+	}
+}
+
+// startIfApproved starts a plan if the request has its digest, and redirects to its progress. Otherwise it completes p
+// and writes nothing. err is the error of planning. It returns the status of the response.
+func (h *handler) startIfApproved(w http.ResponseWriter, r *http.Request, p *proposal, err error) int {
 	status := http.StatusOK
-	switch approved := r.PostForm.Get("apply"); {
+	switch approved := r.PostFormValue("apply"); {
 	case err != nil:
 		status = http.StatusUnprocessableEntity
 	case approved == "":
-	case approved != form.Prepared.Digest:
-		status, form.Outdated = http.StatusConflict, true
+	case approved != p.Prepared.Digest:
+		status, p.Outdated = http.StatusConflict, true
 	default:
 		var id string
-		if id, err = h.options.Deployments.Start(form.Prepared); err == nil {
+		if id, err = h.options.Deployments.Start(p.Prepared); err == nil {
 			http.Redirect(w, r, h.options.Root+"/deployments/"+id, http.StatusSeeOther)
-			return
+			return http.StatusSeeOther
 		}
 		status = http.StatusConflict
 	}
 	if err != nil {
-		form.Refusals = strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' })
-		if more := len(form.Refusals) - maxRefusals; more > 0 {
-			form.Refusals = append(form.Refusals[:maxRefusals], fmt.Sprintf("and %d more", more))
+		p.Refusals = strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' })
+		if more := len(p.Refusals) - maxRefusals; more > 0 {
+			p.Refusals = append(p.Refusals[:maxRefusals], fmt.Sprintf("and %d more", more))
 		}
 	}
-	h.writeDeploy(w, status, "deploy", form)
+	return status
 }
 
 // read fills the form from a request. An uploaded file replaces the text of its field.
@@ -164,5 +177,9 @@ func (h *handler) writeDeploy(w http.ResponseWriter, status int, name string, da
 		return
 	}
 	content := template.HTML(text.String()) // the output of a template
-	layout{Title: "Deploy a stack", Section: "stacks", View: h.feed.View(), Content: content}.write(w, status, h.templates)
+	title := "Deploy a stack"
+	if name == "rollback" {
+		title = "Roll a stack back"
+	}
+	layout{Title: title, Section: "stacks", View: h.feed.View(), Content: content}.write(w, status, h.templates)
 }

@@ -38,7 +38,7 @@ type Options struct {
 	ReadOnly bool              // no links to actions and terminals
 	Usage    *usage.Sampler    // for charts of use; nil for none
 	Doctor   *checkup.Examiner // for the findings of skep doctor; nil for none
-	// Deployments deploys pasted Compose files; nil for none.
+	// Deployments deploys pasted Compose files, and has the histories of stacks; nil for none.
 	Deployments *deployments.Runner
 
 	Definitions *definition.Source // of services; nil for none
@@ -67,6 +67,8 @@ func (h *handler) routes() http.Handler {
 	})
 	mux.HandleFunc("GET /deploy", h.forDeployers(h.showDeploy))
 	mux.HandleFunc("POST /deploy", h.forDeployers(h.deploy))
+	mux.HandleFunc("GET /stacks/{stack}/rollback/{number}", h.forDeployers(h.rollback))
+	mux.HandleFunc("POST /stacks/{stack}/rollback/{number}", h.forDeployers(h.rollback))
 	mux.HandleFunc("POST /deployments/{id}/stop", h.forDeployers(h.stopDeployment))
 	mux.HandleFunc("GET /", h.show)
 	return mux

@@ -2,6 +2,7 @@ package pages
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -28,7 +29,8 @@ type stackPage struct {
 	Networks  []stackNetwork
 	Volumes   []*model.Volume
 	Picture   picture
-	MayDeploy bool
+	History   *stackHistory // nil if the swarm keeps none
+	MayDeploy bool          // the user may, and no deployment of this server runs
 }
 
 // stackNetwork is a network with the services of one stack on it.
@@ -53,6 +55,14 @@ type deployment struct {
 	State state
 }
 
+// Title returns what the deployment does.
+func (d *deployment) Title() string {
+	if d.Restores != 0 {
+		return fmt.Sprintf("Rollback of %s to deploy %d", d.Stack, d.Restores)
+	}
+	return "Deployment of " + d.Stack
+}
+
 // deploymentPage is the page of a deployment.
 type deploymentPage struct {
 	*deployment
@@ -72,7 +82,7 @@ func (h *handler) fillStacks(p *page, id string, q query) bool {
 	case p.Section == "deployments":
 		if i := slices.IndexFunc(deployed, func(d *deployment) bool { return d.ID == id }); i >= 0 {
 			d := deployed[i]
-			p.Title, p.template = "Deployment of "+d.Stack, "deployment"
+			p.Title, p.template = d.Title(), "deployment"
 			p.Data = deploymentPage{d, cmp.Or(stacks[d.Stack], &stack{}).Services}
 		} else {
 			p.missing("skep ui keeps only its last deployments, and only while it runs.")
@@ -157,7 +167,8 @@ func stackState(s *stack) state {
 func stackText(s *stack) string { return text(s.Name, s.State.Word, strings.Join(s.Ports, " ")) }
 
 func stackPageOf(v *model.View, s *stack, mayDeploy bool) stackPage {
-	p := stackPage{stack: s, MayDeploy: mayDeploy}
+	isBusy := s.Deployment != nil && s.Deployment.Running()
+	p := stackPage{stack: s, MayDeploy: mayDeploy && !isBusy}
 	members, isMember := map[string][]string{}, map[string]bool{}
 	for _, service := range s.Services {
 		isMember[service.Name] = true

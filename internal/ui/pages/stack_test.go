@@ -112,6 +112,9 @@ type emptySwarm struct {
 	mu       sync.Mutex
 	networks string
 	changes  []string
+	// answers has the answers to further paths. Other paths of skep are not found.
+	answers map[string]string
+	reads   int // of those paths
 }
 
 func (s *emptySwarm) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -124,6 +127,12 @@ func (s *emptySwarm) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.changes = append(s.changes, r.URL.Path)
 		http.Error(w, "the disk is full", http.StatusInternalServerError)
 		return
+	case strings.Contains(r.URL.Path, "/skep/stacks/"):
+		s.reads++
+		if answer = s.answers[r.URL.Path]; answer == "" {
+			http.NotFound(w, r)
+			return
+		}
 	case strings.HasSuffix(r.URL.Path, "/version"), strings.HasSuffix(r.URL.Path, "/json"):
 		answer = "{}"
 	case strings.HasSuffix(r.URL.Path, "/info"):

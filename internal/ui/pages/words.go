@@ -37,6 +37,7 @@ func functions() template.FuncMap {
 		"serviceState":   serviceState,
 		"explainNode":    explainNode,
 		"nodesOf":        nodesOf,
+		"outcomeState":   outcomeState,
 		"placeOf":        placeOf,
 		"eventAddress":   eventAddress,
 		"hasNodes":       hasNodes,

@@ -1,0 +1,64 @@
+package pages
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strconv"
+
+	"github.com/skep/skep/internal/deploy"
+	"github.com/skep/skep/internal/swarm/model/history"
+	"github.com/skep/skep/internal/ui/model"
+)
+
+// stackHistory is the last deploys of a stack.
+type stackHistory struct {
+	history.History
+	Problem string // why it cannot be read
+}
+
+// rollbackPage has the plan for the return of a stack to a deploy.
+type rollbackPage struct {
+	proposal
+	Stack  string
+	Number int
+}
+
+// historyOf returns nil if the swarm keeps no histories.
+func (h *handler) historyOf(ctx context.Context, v *model.View, stack string) *stackHistory {
+	if !v.Skep || h.options.Deployments == nil {
+		return nil
+	}
+	found, err := h.options.Deployments.History(ctx, stack)
+	switch {
+	case errors.Is(err, deploy.ErrNoHistory):
+		return nil
+	case err != nil:
+		return &stackHistory{Problem: err.Error()}
+	}
+	return &stackHistory{History: found}
+}
+
+func outcomeState(o history.Outcome) state {
+	switch o {
+	case history.OK:
+		return state{model.Healthy, string(o)}
+	case history.Unfinished:
+		return state{model.Waiting, string(o)}
+	}
+	return state{model.Failed, string(o)}
+}
+
+// rollback shows the plan of a rollback, or starts it like [handler.deploy].
+func (h *handler) rollback(w http.ResponseWriter, r *http.Request) {
+	number, err := strconv.Atoi(r.PathValue("number"))
+	if err != nil || number < 1 {
+		h.writeDeploy(w, http.StatusNotFound, "no-deploy", "There is no such deploy.")
+		return
+	}
+	p := &rollbackPage{Stack: r.PathValue("stack"), Number: number}
+	p.Prepared, err = h.options.Deployments.PrepareRollback(r.Context(), p.Stack, number)
+	if status := h.startIfApproved(w, r, &p.proposal, err); status != http.StatusSeeOther {
+		h.writeDeploy(w, status, "rollback", p)
+	}
+}
