@@ -18,7 +18,7 @@ const releasesFile = `x-app: &app
   stop_grace_period: 1s
   deploy: {update_config: {monitor: 1s}, labels: ["round=${ROUND:-none}"]}
 services:
-  migrate: {image: "tiny:1", command: [tiny, $MIGRATION], environment: [RELEASE]}
+  migrate: {image: "tiny:1", pull_policy: never, command: [tiny, $MIGRATION], environment: [RELEASE]}
   web:
     <<: *app
     build: .
@@ -27,7 +27,7 @@ services:
     depends_on: {migrate: {condition: service_completed_successfully}}
   local: {<<: *app, image: "local:1"}
   pulled: {<<: *app, image: $HOST/pulled:1}
-  extra: {<<: *app, image: "tiny:1", networks: [extra]}
+  extra: {<<: *app, image: "tiny:1", pull_policy: never, networks: [extra]}
 networks: {extra: }
 secrets: {password: {environment: PASSWORD}}
 `

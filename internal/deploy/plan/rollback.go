@@ -54,6 +54,8 @@ func (p *planner) restore(u *user, versions map[string]uint64) {
 	if u.old != nil {
 		u.Spec.TaskTemplate.ForceUpdate = u.old.Spec.TaskTemplate.ForceUpdate
 		p.keepDataLabels(u)
+	} else {
+		p.note("service %s was removed since; if it has anonymous volumes, they start empty", u.Spec.Name)
 	}
 	p.skipJobs(u.Spec)
 	p.listData(u)

@@ -48,7 +48,7 @@ func TestNewRollback_createsAndUpdatesButRemovesNothing(t *testing.T) {
 	w := newWorld(t).deploy("services: {web: {image: b, scale: 3}, same: {image: a}, later: {image: b}}")
 	w.wantRollback(release, "update service shop_web: restarts ~ Image: b:latest -> a:latest ~ Replicas: 3 -> 1", "keep service shop_same",
 		"create service shop_pruned (a)", "shop_db is new, and starts empty", "shop_later is not part of deploy 1, and stays",
-		"data does not go back, and no migration is undone")
+		"shop_pruned was removed since; if it has anonymous volumes", "data does not go back, and no migration is undone")
 }
 
 func TestNewRollback_saysWhatTheNameOfAnImageDoesNotShow(t *testing.T) {
