@@ -15,7 +15,7 @@ import (
 const (
 	// StacksPath is the prefix of all routes of the history.
 	StacksPath = "/skep/stacks"
-	// ImageParameter, in a request that creates or updates a service, is the number of a deploy. The name of the
+	// ImageParameter has the number of a deploy in a request that creates or updates a service. The name of the
 	// service's image then means what it did in that deploy.
 	ImageParameter = "imageOfDeploy"
 	// Length is the number of deploys that are kept; see [History.Expired].
