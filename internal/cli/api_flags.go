@@ -80,5 +80,8 @@ func (c *extensionClient) sendBody(
 	if err != nil {
 		return nil, err
 	}
+	if method == http.MethodPost && body != http.NoBody {
+		r.Header.Set("Content-Type", "application/json")
+	}
 	return c.http.Do(r)
 }

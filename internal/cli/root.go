@@ -119,6 +119,7 @@ Flags can be written with one dash or two: -strategy binpack is the same as
 	root.PersistentFlags().Bool(experimentalFlag, false, "report experimental mode in docker info and docker version (manage and daemon only)")
 	addGroup(root, "stack", "Work with the stack of a Compose file",
 		newDeployCommand(),
+		newRunCommand(),
 		newLogsCommand(),
 		newForwardCommand(),
 		newHistoryCommand(),

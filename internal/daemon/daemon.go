@@ -31,6 +31,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/drainapi"
 	"github.com/skep/skep/internal/swarm/api/engineproxy"
 	"github.com/skep/skep/internal/swarm/api/readsocket"
+	"github.com/skep/skep/internal/swarm/api/runapi"
 	"github.com/skep/skep/internal/swarm/api/swarmengine"
 	"github.com/skep/skep/internal/swarm/api/volumefiles"
 	"github.com/skep/skep/internal/swarm/model/finding"
@@ -246,6 +247,7 @@ func assemble(
 		CheckStart: d.executor.CheckStart, Managers: d.node,
 		Routers: []dockerapi.Router{
 			volumefiles.Router{Node: d.node, Engines: d.engines},
+			runapi.Router{Node: d.node},
 			drainapi.Router{Node: d.node, Engines: d.engines.Volumes(), Settings: cfg.Node.Volumes},
 		},
 	}

@@ -96,6 +96,13 @@ func Identify(ctx context.Context, id, name string) {
 	}
 }
 
+// MarkComplete tells the audit log that a stream has been written whole, so that the client's leaving is no interruption.
+func MarkComplete(ctx context.Context) {
+	if record := recordOf(ctx); record != nil && record.response != nil {
+		record.response.complete = true
+	}
+}
+
 // recordReason gives the audit log the reason of an error that offers one. The texts of other errors may have secrets.
 func recordReason(ctx context.Context, err error) {
 	var explained interface{ AuditReason() string }

@@ -80,7 +80,7 @@ func (a *auditedResponse) end(request context.Context) {
 	a.setStatus(http.StatusOK)
 	a.endLine()
 	stream := a.flushed && a.status == http.StatusOK && a.Header().Get("Content-Length") == ""
-	a.complete = !stream || request.Err() == nil
+	a.complete = a.complete || !stream || request.Err() == nil
 }
 
 func (a *auditedResponse) denied() bool {

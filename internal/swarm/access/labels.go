@@ -37,6 +37,8 @@ var deployerLabels = map[labelOn]bool{
 	{skeplabel.LocalImage, skeplabel.OnService}:   true,
 	{skeplabel.Run, skeplabel.OnService}:          true, // with harmless options
 
+	{skeplabel.OneOff, skeplabel.OnService}:        false,
+	{skeplabel.OneOffData, skeplabel.OnService}:    false,
 	{skeplabel.Socket, skeplabel.OnContainer}:      false,
 	{skeplabel.Task, skeplabel.OnContainer}:        false,
 	{skeplabel.ImageNotice, skeplabel.OnContainer}: false,

@@ -6,6 +6,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -45,6 +46,9 @@ type serviceCounter struct {
 func countServices(v *store.View, down map[string]bool, now time.Time) []ServiceCounts {
 	counters := make(map[string]*serviceCounter, v.Services.Len())
 	for s := range v.Services.All() {
+		if skeplabel.IsOneOff(s) {
+			continue // its user sees how it ends, and needs no alert
+		}
 		c := &serviceCounter{service: s, job: tasks.IsJob(s), global: tasks.IsGlobal(s)}
 		c.Name = s.GetSpec().GetAnnotations().GetName()
 		c.UpdateState, c.UpdateSince = updateState(s)

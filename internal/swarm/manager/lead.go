@@ -64,6 +64,7 @@ func (m *Manager) lead(ctx context.Context, s *services) {
 		"allocate network resources": s.allocator.Run,
 		"schedule tasks":             taskScheduler.Run,
 		"track volumes":              volumeController.Run,
+		"expire one-offs":            s.oneOffs.Run,
 		"broker logs":                s.logs.Run,
 	}
 	if m.cfg.VolumeEngines != nil {

@@ -16,10 +16,12 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/allocator"
 	"github.com/skep/skep/internal/swarm/manager/control"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/dispatcher"
 	"github.com/skep/skep/internal/swarm/manager/issuer"
 	"github.com/skep/skep/internal/swarm/manager/logbroker"
 	"github.com/skep/skep/internal/swarm/manager/networkdb"
+	"github.com/skep/skep/internal/swarm/manager/oneoffcontroller"
 	"github.com/skep/skep/internal/swarm/manager/readapi"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumeapi"
 	"github.com/skep/skep/internal/swarm/manager/watchapi"
@@ -38,6 +40,7 @@ type services struct {
 	allocator  *allocator.Allocator
 	logs       *logbroker.Broker
 	networks   *networkdb.Server
+	oneOffs    *oneoffcontroller.Controller
 }
 
 func (m *Manager) services() *services {
@@ -53,11 +56,16 @@ func (m *Manager) services() *services {
 				return issuer.NextRoot(ctx, c, spec, m.cfg.Identity)
 			},
 		}),
+		oneOffs:   oneoffcontroller.New(m.store, validateOneOff),
 		watch:     watchapi.New(m.store),
 		allocator: allocator.New(allocator.Config{Store: m.store, Subnets: m.cfg.Subnets, Logger: m.log}),
 		logs:      logbroker.New(logbroker.Config{Store: m.store, Logger: m.log}),
 		networks:  networkdb.New(networkdb.Config{Store: m.store, HasLeader: m.hasLeader, CatchUp: m.CatchUp, Logger: m.log}),
 	}
+}
+
+func validateOneOff(job *swarmv1.Service) error {
+	return cmp.Or(validate.Service(job.GetSpec()), validate.Size(nil, job))
 }
 
 // servers are the gRPC servers of a manager: remote for nodes and other managers, local for
@@ -115,6 +123,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 		swarmv1.RegisterLogsServer(server, s.logs)
 		skepv1.RegisterImagesServer(server, taskImages)
 		skepv1.RegisterVolumesServer(server, volumeapi.New(m.store, m.cfg.VolumeEngines, m.cfg.Others))
+		skepv1.RegisterOneOffsServer(server, s.oneOffs)
 		skepv1.RegisterNodeVolumesServer(server, ownVolumes)
 		skepv1.RegisterReadingServer(server, reading)
 		skepv1.RegisterNetworksServer(server, s.networks)

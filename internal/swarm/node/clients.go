@@ -37,6 +37,11 @@ func (n *Node) Volumes(context.Context) (skepv1.VolumesClient, error) {
 	return managerClient(n, skepv1.NewVolumesClient)
 }
 
+// OneOffs is like Control, for the OneOffs service.
+func (n *Node) OneOffs(context.Context) (skepv1.OneOffsClient, error) {
+	return managerClient(n, skepv1.NewOneOffsClient)
+}
+
 func managerClient[C any](n *Node, newClient func(grpc.ClientConnInterface) C) (none C, _ error) {
 	conn, err := n.managerConn()
 	if err != nil {

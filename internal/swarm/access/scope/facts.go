@@ -57,10 +57,13 @@ func (c *Client) CheckMount(ctx context.Context, stack, volume string) error {
 }
 
 // judgeStored is like judge for a spec that is stored already. It ignores skep.after: that label gives a service no
-// privilege, and another stack can take one of its names at any time.
+// privilege, and another stack can take one of its names at any time. It also ignores the labels of
+// skep run, which only the leader sets.
 func (c *Client) judgeStored(ctx context.Context, spec *swarmv1.ServiceSpec) error {
 	spec = proto.CloneOf(spec)
-	delete(spec.GetAnnotations().GetLabels(), skeplabel.After)
+	for _, name := range []string{skeplabel.After, skeplabel.OneOff, skeplabel.OneOffData} {
+		delete(spec.GetAnnotations().GetLabels(), name)
+	}
 	_, err := c.judge(ctx, spec)
 	return err
 }

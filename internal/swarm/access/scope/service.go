@@ -129,6 +129,20 @@ func (c *Client) CheckTask(ctx context.Context, t *swarmv1.Task) error {
 	return because(err, "only an admin can enter task "+swarmv1.TaskName(t))
 }
 
+// CheckChange returns an error unless the user may change the service with a name.
+func (c *Client) CheckChange(ctx context.Context, name string) error {
+	filters := &swarmv1.ListServicesRequest_Filters{Names: []string{name}}
+	found, err := c.ListServices(ctx, &swarmv1.ListServicesRequest{Filters: filters})
+	if err != nil {
+		return err
+	}
+	if len(found.GetServices()) != 1 {
+		return notFound("service", name)
+	}
+	_, err = c.changeable(ctx, found.GetServices()[0].GetId())
+	return err
+}
+
 // changeable returns a service if the user could have created it as it is.
 func (c *Client) changeable(ctx context.Context, id string) (*swarmv1.Service, error) {
 	found, err := c.GetService(ctx, &swarmv1.GetServiceRequest{ServiceId: id})

@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/api/userapi"
 	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/model/oneoff"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -196,7 +197,7 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 
 // isLasting reports whether a request of the swarm's API may take any time.
 func isLasting(method, path string) bool {
-	for _, suffix := range []string{"/logs", volumestatus.ExportSuffix, volumestatus.FailoverSuffix} {
+	for _, suffix := range []string{"/logs", oneoff.RunSuffix, volumestatus.ExportSuffix, volumestatus.FailoverSuffix} {
 		if strings.HasSuffix(path, suffix) {
 			return true
 		}

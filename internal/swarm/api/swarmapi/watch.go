@@ -194,7 +194,9 @@ func (o *watchWriter) object(about object) {
 			o.line(watchLine{Config: compactConfig(x)})
 		}
 	case *swarmv1.Service:
-		o.line(watchLine{Service: compactService(x)})
+		if !skeplabel.IsOneOff(x) { // as in lists
+			o.line(watchLine{Service: compactService(x)})
+		}
 	case *swarmv1.Task:
 		o.line(watchLine{Task: compactTask(x)})
 	}

@@ -7,9 +7,11 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/access/scope"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/model/history"
+	"github.com/skep/skep/internal/swarm/model/oneoff"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -57,6 +59,7 @@ func (a *API) allowedRoutes() []route {
 	allow(viewer, a.pass, get, deploys)
 	allow(deployer, a.pass, get, deploys+"/{id}")
 	allow(deployer, a.pass, post, deploys, deploys+"/{id}")
+	allow(deployer, a.runOneOff, post, "/services/{name}"+oneoff.RunSuffix, "/services/{name}"+oneoff.StartSuffix)
 
 	allow(reader, a.info, get, "/info")
 	allow(reader, a.events, get, "/events")
@@ -100,6 +103,21 @@ func (a *API) allowedRoutes() []route {
 func (a *API) pass(w http.ResponseWriter, r request) error {
 	a.full.ServeHTTP(w, r.Request)
 	return nil
+}
+
+// runOneOff passes on the requests of skep run for services that the user may change. Before the start, that is checked
+// for the one-off itself, so it does not matter if its service has changed meanwhile.
+func (a *API) runOneOff(w http.ResponseWriter, r request) error {
+	ctx, cancel := r.checkContext()
+	defer cancel()
+	leader, err := a.node.Node.Control(ctx)
+	if err != nil {
+		return err
+	}
+	if err := scope.Control(leader, r.user, a.node).CheckChange(ctx, r.name); err != nil {
+		return err
+	}
+	return a.pass(w, r)
 }
 
 // hideBelow returns a handler that answers 404 to the roles below role. After a 403, docker inspect would not go on

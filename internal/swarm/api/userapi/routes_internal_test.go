@@ -8,6 +8,7 @@ import (
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/router"
 	"github.com/skep/skep/internal/swarm/api/drainapi"
+	"github.com/skep/skep/internal/swarm/api/runapi"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/api/volumefiles"
 )
@@ -93,7 +94,7 @@ func TestRoutes_eachHasADecision(t *testing.T) {
 		allowed = append(allowed, r.method+" "+pattern.Replace(r.path))
 	}
 	denied := strings.Split(strings.TrimSpace(onlyAdmins), "\n")
-	for _, group := range append(router.All(&multiengine.Cluster{}), swarmapi.New(nil, nil), volumefiles.Router{}, drainapi.Router{}) {
+	for _, group := range append(router.All(&multiengine.Cluster{}), swarmapi.New(nil, nil), volumefiles.Router{}, drainapi.Router{}, runapi.Router{}) {
 		for _, r := range group.Routes() {
 			route := r.Method + " " + pattern.Replace(r.Path)
 			served = append(served, route)

@@ -39,6 +39,10 @@ func TestSwarm_foreignObjectsDoNotExist(t *testing.T) {
 	m.refused(deployer(), m.update("services", "bank_web"), service("bank_web"), 404, "not found")
 	m.refused(deployer(), m.update("configs", "bank_file"), object("bank_file", `"Data":"Yg=="`), 404, "not found")
 	m.refused(deployer(), "POST /secrets/bank_key/compare", `{"Data":"YQ=="}`, 404, "not found")
+	for _, suffix := range []string{"/run", "/start"} {
+		m.refused(deployer(), "POST /services/bank_web"+suffix, "{}", 404, "service bank_web not found")
+		m.refused(viewer(), "POST /services/shop_web"+suffix, "{}", 403, "needs the role deployer")
+	}
 	m.refused(viewer(), "GET /services/bank_web/logs?stdout=1", "", 404, "not found")
 	m.refused(viewer(), "GET /skep/logs?stack=bank", "", 404, "no such stack")
 	m.refused(deployer(), "GET /skep/logs?service=bank_web", "", 404, "no such stack")

@@ -41,7 +41,12 @@ func (s *Server) ListServices(ctx context.Context, req *swarmv1.ListServicesRequ
 		return nil, err
 	}
 	f := req.GetFilters()
+	_, withOneOffs := f.GetLabels()[skeplabel.OneOff]
+	withOneOffs = withOneOffs || len(f.GetNames())+len(f.GetIdPrefixes()) > 0
 	answer := &swarmv1.ListServicesResponse{Services: list(view.Services, f, func(s *swarmv1.Service) bool {
+		if skeplabel.IsOneOff(s) && !withOneOffs {
+			return false // deployments would prune or record it, and routers would send it requests
+		}
 		return anyOf(f.GetRuntimes(), runtime(s.GetSpec().GetTask())) && matches(f, s.GetId(), s.GetSpec().GetAnnotations())
 	})}
 	if req.GetWithStatuses() {
@@ -71,7 +76,7 @@ func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRe
 	if err := cmp.Or(validate.Service(spec), validate.ServiceLabels(nil, spec), s.allowRunOptions(nil, spec)); err != nil {
 		return nil, err
 	}
-	if err := validate.ClusterMounts(nil, spec); err != nil {
+	if err := cmp.Or(validate.ClusterMounts(nil, spec), refuseOneOff(spec)); err != nil {
 		return nil, err
 	}
 	service := &swarmv1.Service{
@@ -107,7 +112,7 @@ func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRe
 	return &swarmv1.CreateServiceResponse{Service: service}, nil
 }
 
-// RemoveService removes the service. Its tasks keep their addresses and ports until they have
+// RemoveService removes the service and its one-offs. Their tasks keep their addresses and ports until they have
 // ended.
 func (s *Server) RemoveService(ctx context.Context, req *swarmv1.RemoveServiceRequest) (*swarmv1.RemoveServiceResponse, error) {
 	var stack string
@@ -117,12 +122,25 @@ func (s *Server) RemoveService(ctx context.Context, req *swarmv1.RemoveServiceRe
 			return err
 		}
 		stack = service.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]
+		for _, job := range tx.Services.OneOffsOf(service.GetSpec().GetAnnotations().GetName()) {
+			if err := tx.Delete(job); err != nil {
+				return err
+			}
+		}
 		return tx.Delete(service)
 	})
 	if err == nil && stack != "" {
 		s.removeHistory(context.WithoutCancel(ctx), stack)
 	}
 	return &swarmv1.RemoveServiceResponse{}, err
+}
+
+// refuseOneOff returns an error for the spec of a one-off, which users can neither create nor change.
+func refuseOneOff(spec *swarmv1.ServiceSpec) error {
+	if skeplabel.OneOffOf(spec.GetAnnotations()) != "" {
+		return invalid("the label %s marks the jobs of skep run, which cannot be created or updated this way", skeplabel.OneOff)
+	}
+	return nil
 }
 
 // allowRunOptions returns an error if the managers forbid an option of docker run that a spec adds.

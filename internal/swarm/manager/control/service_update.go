@@ -34,6 +34,9 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		if err != nil {
 			return err
 		}
+		if err := cmp.Or(refuseOneOff(old.GetSpec()), refuseOneOff(req.GetSpec())); err != nil {
+			return err
+		}
 		if req.GetDropPreviousSpec() {
 			old = withoutPrevious(old)
 		}

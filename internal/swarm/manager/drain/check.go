@@ -56,6 +56,10 @@ func OldLeader(nodes []*swarmv1.Node) (risks []string) {
 func Losses(ctx context.Context, v *store.View, engines localvolume.Engines, nodeID string) (risks []string) {
 	for _, t := range Replicas(v, nodeID) {
 		s := v.Services.Get(t.GetServiceId())
+		if skeplabel.IsOneOff(s) {
+			risks = append(risks, t.GetServiceAnnotations().GetName()+", a command of skep run, would be stopped; wait for its end")
+			continue
+		}
 		if policy := s.GetSpec().GetTask().GetRestart(); policy != nil && policy.GetCondition() == swarmv1.RestartPolicy_NONE {
 			risks = append(risks, nameOf(t)+" would not start again, because its restart condition is none")
 		}

@@ -96,7 +96,7 @@ func Follows(v *store.View, site *Site, t *swarmv1.Task) bool {
 		return false
 	case site.Record.SeparateCopy(nameOf(service)) != nil, localvolume.IsDirectory(site.Record.Name):
 		return false
-	case tasks.NodeKeepsData(home):
+	case tasks.NodeKeepsData(home), skeplabel.IsOneOff(service):
 		return false
 	case home.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN:
 		return !stays(site.Record.Name)

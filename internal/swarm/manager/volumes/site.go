@@ -66,6 +66,11 @@ func (s *Site) Excludes(nodeID string) *localvolume.Record {
 // SiteOf returns the site of a task that waits for a node.
 func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site {
 	service := v.Services.Get(t.GetServiceId())
+	for _, job := range v.Services.OneOffsOf(nameOf(service)) {
+		if skeplabel.OneOffDataOf(job.GetSpec().GetAnnotations()) == skeplabel.DataExclusive {
+			return Site{Wait: extension.VolumeBusyMessage(nameOf(job) + ", a command of skep run, has ended")}
+		}
+	}
 	var site Site
 	var homeless []string
 	mounts := localvolume.MountsOf(service, t)

@@ -26,6 +26,8 @@ type Capabilities struct {
 	Publish bool
 	// Compose is set if the node supports the service label skep.compose. Other nodes would ignore it.
 	Compose bool
+	// OneOffs is set if the node supports the jobs of skep run.
+	OneOffs bool
 	// Socket is set if the node supports the container label skep.socket=cluster while it is a manager.
 	Socket bool
 	// ReadSocket is set if the node supports the container label skep.socket=read. Other nodes would ignore it.
@@ -95,6 +97,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.Publish = true
 	case kind == pluginServiceLabel && name == skeplabel.Compose:
 		c.Compose = true
+	case kind == pluginServiceLabel && name == skeplabel.OneOff:
+		c.OneOffs = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketCluster:
 		c.Socket = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketRead:
@@ -130,6 +134,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.RunOptions, pluginServiceLabel, skeplabel.Run)
 	add(c.Publish, pluginServiceLabel, skeplabel.Publish)
 	add(c.Compose, pluginServiceLabel, skeplabel.Compose)
+	add(c.OneOffs, pluginServiceLabel, skeplabel.OneOff)
 	add(c.Socket, pluginTaskSocket, skeplabel.SocketCluster)
 	add(c.ReadSocket, pluginTaskSocket, skeplabel.SocketRead)
 	add(c.History, pluginHistory, "skep")

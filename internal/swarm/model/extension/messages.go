@@ -159,6 +159,12 @@ func ExitMessage(code int, detail string) string {
 	return fmt.Sprintf(prefixExit+" (%d): %s", code, detail)
 }
 
+// IsPlainExit reports whether a message is an ExitMessage without a detail.
+func IsPlainExit(message string) bool {
+	code, exited := ExitCode(message)
+	return exited && message == ExitMessage(code, "")
+}
+
 // ExitCode returns the code in an ExitMessage, and false for other messages.
 func ExitCode(message string) (code int, ok bool) {
 	_, err := fmt.Sscanf(message, prefixExit+" (%d)", &code)

@@ -30,7 +30,7 @@ type Mount struct {
 	// first one's volume without the label skep.shared-data, use the copy of any node instead.
 	Bound bool
 	// NeedsHome is set if this mount makes the managers record a home. For a directory, that takes a writer with the
-	// label skep.volume-policy=wait.
+	// label skep.volume-policy=wait. A one-off only follows the home of its service, and never owns data.
 	NeedsHome bool
 	// CreatesPath is set if the engine creates a directory that is missing.
 	CreatesPath bool
@@ -105,7 +105,7 @@ func mounts(
 		isLabeled := skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) == skeplabel.VolumeWait
 		writesAtHome := m.Exclusive || slot == FirstSlot(s) || skeplabel.SharesData(s.GetSpec().GetAnnotations())
 		m.Bound = !isGlobal(s) && (!m.Writes || writesAtHome)
-		m.NeedsHome = m.Bound && (!IsDirectory(m.Name) || (m.Writes && isLabeled && !IsOfSystem(m.Name)))
+		m.NeedsHome = m.Bound && !skeplabel.IsOneOff(s) && (!IsDirectory(m.Name) || (m.Writes && isLabeled && !IsOfSystem(m.Name)))
 	}
 	return all
 }

@@ -26,6 +26,8 @@ const (
 	KeepData     = "skep.keep-data"
 	LocalImage   = "skep.local-image"
 	Network      = "skep.network"
+	OneOff       = "skep.one-off"
+	OneOffData   = "skep.one-off-data"
 	PlainEngine  = "skep.plain-engine"
 	Publish      = "skep.publish"
 	Rebalance    = "skep.rebalance"
@@ -150,6 +152,9 @@ var table = []Label{
 		"[buildx](../manage/using.md#building) prefers this engine",
 		checkBy(oneOf("true", "false"), nil)},
 
+	{OneOff, OnService, "the name of a service",
+		"marks the job of [`skep run`](../applications/containers.md#one-off-commands) for that service", nil},
+	{OneOffData, OnService, "`shared`, `exclusive`", "whether that service's tasks may run beside such a job", nil},
 	{Task, OnContainer, "a task's ID", "marks the containers of tasks that skep has created", nil},
 	{ImageNotice, OnContainer, "a sentence", "why a task [has another image](../applications/images.md#when-the-registry-fails) than expected", nil},
 	{"skep.generation", OnContainer, "a number", "how often the container has moved to another engine", nil},

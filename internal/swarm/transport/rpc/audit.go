@@ -19,14 +19,14 @@ import (
 	"github.com/skep/skep/internal/lib/audit"
 )
 
-// effectOf returns what a method does. Methods of the Control and Volumes services, joins, and reads
-// of credentials are audited; the routine calls of nodes are not.
+// effectOf returns what a method does. Methods of the Control and Volumes services, joins, one-offs, and
+// reads of credentials are audited; the routine calls of nodes are not.
 func effectOf(method string) (effect audit.Effect, audited bool) {
 	switch method {
 	case swarmv1.CA_GetUnlockKey_FullMethodName, skepv1.Backup_Read_FullMethodName,
 		swarmv1.Control_GetCluster_FullMethodName, swarmv1.Control_ListClusters_FullMethodName:
 		return audit.Credentials, true
-	case swarmv1.NodeCA_IssueNodeCertificate_FullMethodName:
+	case swarmv1.NodeCA_IssueNodeCertificate_FullMethodName, skepv1.OneOffs_Create_FullMethodName:
 		return audit.Change, true
 	}
 	if rules[method].idempotent {

@@ -82,6 +82,10 @@ var rules = map[string]rule{
 	skepv1.Volumes_FailOver_FullMethodName:   {allowed: managers, leader: true},
 	skepv1.Volumes_Removed_FullMethodName:    {allowed: managers, leader: true},
 
+	skepv1.OneOffs_Create_FullMethodName: {allowed: managers, leader: true},
+	skepv1.OneOffs_Start_FullMethodName:  {allowed: managers, leader: true, idempotent: true},
+	skepv1.OneOffs_Renew_FullMethodName:  {allowed: managers, leader: true, idempotent: true},
+
 	// Any manager answers Check, so that it also works with a leader of an older release.
 	skepv1.NodeVolumes_Check_FullMethodName:   {allowed: nodes},
 	skepv1.NodeVolumes_Removed_FullMethodName: {allowed: nodes, leader: true},

@@ -33,6 +33,7 @@ var commands = map[string]func(args []string) error{
 	"env":     environment,
 	"id":      id,
 	"spam":    spam,
+	"flood":   flood,
 	"tick":    tick,
 	"touch":   touch,
 	"write":   write,
@@ -176,6 +177,16 @@ func spam(args []string) error {
 		fmt.Fprintf(out, "line %d\n", i)
 	}
 	return out.Flush()
+}
+
+// flood writes zeros for the given time, and then exits even if a write is blocked.
+func flood(args []string) error {
+	go func() {
+		for zeros := make([]byte, 64<<10); ; {
+			_, _ = os.Stdout.Write(zeros)
+		}
+	}()
+	return sleep(args)
 }
 
 // tick prints lines at intervals until it gets a signal.

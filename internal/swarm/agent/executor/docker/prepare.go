@@ -47,6 +47,9 @@ func (e *Executor) Prepare(ctx context.Context, t *swarmv1.Task, given []executo
 	if err := e.labelFiles(ctx, t, files); err != nil {
 		return err
 	}
+	if err := e.checkOneOff(ctx, t); err != nil {
+		return err
+	}
 	return e.checkSuccessor(ctx, t)
 }
 

@@ -9,6 +9,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -152,6 +153,10 @@ func Reconcile(in Input) Plan {
 	p := newPlanner(in, stageOf(in.Service), &Plan{})
 	if in.Service == nil {
 		p.discardAll()
+		return *p.plan
+	}
+	if skeplabel.IsOneOff(in.Service) {
+		p.reconcileOneOff()
 		return *p.plan
 	}
 	slots := p.groupBySlot()

@@ -78,6 +78,7 @@ func Of(t *swarmv1.Task) (*Spec, error) {
 		Entrypoint: spec.GetCommand(), Cmd: spec.GetArgs(),
 		Env:    slices.Concat(spec.GetEnv(), resourceEnv(t.GetAssignedGenericResources())),
 		Labels: Labels(t), Tty: spec.GetTty(), OpenStdin: spec.GetOpenStdin(),
+		StdinOnce:  skeplabel.OneOffOf(t.GetServiceAnnotations()) != "", // the end of the client's input reaches it
 		StopSignal: spec.GetStopSignal(), StopTimeout: StopTimeout(t), Healthcheck: healthcheck(spec.GetHealthcheck()),
 		ExposedPorts: exposed(ports, skeplabel.ExposeOf(t.GetServiceAnnotations())),
 	}
