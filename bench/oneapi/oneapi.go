@@ -7,7 +7,7 @@
 //
 // The goals are 75 % of the throughput of the engine's socket, and 5 ms until the first byte of
 // logs. On two processors even the relay misses the first, because it shares them with the client and
-// the engine.
+// the engine. `skep run` is to take less than a second longer than `docker run`.
 package oneapi
 
 import (
@@ -55,6 +55,11 @@ func (b *bench) run(ctx context.Context, s *labswarm.Swarm) error {
 	manager, worker := s.Nodes[0], s.Nodes[1]
 	if err := s.LoadProgram(ctx, program, "/bin/tiny", image); err != nil {
 		return err
+	}
+	if b.only == "" || b.only == runFigure {
+		if err := b.compareRun(ctx, s, worker); err != nil || b.only == runFigure {
+			return err
+		}
 	}
 	if err := startContainers(ctx, manager.API, worker.Name); err != nil {
 		return err
