@@ -14,10 +14,14 @@ type Figure struct {
 	Text  string // begins with ≥ if some containers were not measured
 }
 
-// Cluster, Stack and Node return the use of a subject.
-func (c Current) Cluster() Use          { return c[wholeCluster] }
+// Cluster returns the use of all containers.
+func (c Current) Cluster() Use { return c[wholeCluster] }
+
+// Stack returns the use of a stack.
 func (c Current) Stack(name string) Use { return c[Subject{Stack, name}] }
-func (c Current) Node(id string) Use    { return c[Subject{Node, id}] }
+
+// Node returns the use of a node.
+func (c Current) Node(id string) Use { return c[Subject{Node, id}] }
 
 // Current returns the use of the cluster, its stacks and its nodes. It is empty for a nil Sampler, before the first
 // round, and with more than MaxContainers.
