@@ -16,7 +16,7 @@ func TestSkep_saysWhatWasMeant(t *testing.T) {
 		"sockt on":                           "did you mean skep socket?",
 		"deamon":                             "did you mean skep daemon?",
 		"bakup -o f":                         "did you mean skep backup?",
-		"unheard":                              "skep --help",
+		"unheard":                            "skep --help",
 		"up":                                 "skep deploy",
 		"compose up -d":                      "skep deploy",
 		"socket onn":                         "did you mean skep socket off or on?",

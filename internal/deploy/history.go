@@ -21,9 +21,9 @@ import (
 	"github.com/skep/skep/internal/swarm/model/history"
 )
 
-// ErrNoHistory is returned for Docker's swarm mode, and for managers of skep 0.3.0 and earlier.
-var ErrNoHistory = errors.New("this swarm keeps no history of deploys: that needs skep on all managers, newer than " +
-	"0.3.0. To undo the last update of one service, run docker service rollback SERVICE")
+// ErrNoHistory is returned for Docker's swarm mode, and for managers of skep before 0.3.0.
+var ErrNoHistory = errors.New("this swarm keeps no history of deploys: that needs skep 0.3.0 or later on all " +
+	"managers. To undo the last update of one service, run docker service rollback SERVICE")
 
 // History returns the last deploys of a stack.
 func History(ctx context.Context, api *client.Client, stack string) (history.History, error) {

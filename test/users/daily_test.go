@@ -63,6 +63,7 @@ func TestDailyWork_ofADeployerOutsideTheNodes(t *testing.T) {
 	p.release(t, "two", "")
 	p.release(t, "three", "  mail: {image: tiny:1, pull_policy: never, command: [tiny, tick, 1h]}")
 
+	t.Run("a migration reads a pipe", p.testMigration)
 	t.Run("psql reaches the database through a forward", func(t *testing.T) { p.testForward(t, port) })
 	t.Run("the log has each line of new tasks and services", func(t *testing.T) { p.testLogs(t, logs) })
 	t.Run("a shell completes the names", func(t *testing.T) {
@@ -70,6 +71,7 @@ func TestDailyWork_ofADeployerOutsideTheNodes(t *testing.T) {
 		p.want(t, "shop\n:4", "__complete", "logs", "--stack", "")
 	})
 	t.Run("others are refused", p.testOthers)
+	t.Run("two rollbacks go back two releases after a prune", p.testRollback)
 }
 
 // release loads a new image as an admin, and deploys it with a new secret.
@@ -137,7 +139,18 @@ func (p shop) query(t *testing.T, port string, input io.Reader, args ...string) 
 	return strings.TrimSpace(string(out))
 }
 
+func (p shop) testMigration(t *testing.T) {
+	cmd := p.command(t, p.deployer, p.exe, "run", "db", p.psql, "-h", "db", "-U", "postgres", "-v", "ON_ERROR_STOP=1")
+	cmd.Stdin = strings.NewReader("create table orders (item text);\ninsert into orders values ('honey');\n")
+	if out, err := cmd.CombinedOutput(); err != nil || string(out) != "CREATE TABLE\nINSERT 0 1\n" {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
 func (p shop) testForward(t *testing.T, port string) {
+	if got := p.query(t, port, nil, "-c", "select item from orders"); got != "honey" {
+		t.Errorf("the orders are %q", got)
+	}
 	if from := p.query(t, port, nil, "-c", "select inet_client_addr()"); strings.HasPrefix(from, "127.") {
 		t.Errorf("the database sees the client %s, which it would not ask for a password", from)
 	}
@@ -190,6 +203,26 @@ func (p shop) testLogs(t *testing.T, followed *bufio.Scanner) {
 	}
 }
 
+func (p shop) testRollback(t *testing.T) {
+	for _, n := range []*node{p.n1, p.n2} {
+		p.docker(t, n, "system", "prune", "--all", "--force")
+	}
+	for _, file := range []string{"compose.yaml", "key"} {
+		must(t, os.Remove(filepath.Join(p.dir, file)))
+	}
+	p.want(t, "skep rollback returns to deploy 2", "history", "shop")
+	for _, release := range []string{"two", "one"} {
+		p.want(t, "data does not go back", "rollback", "shop")
+		for _, task := range []string{"shop_web.1", "shop_web.2"} {
+			got, err := p.deployer.Docker("exec", task, "/bin/tiny", "cat", "/release", "/run/secrets/key")
+			if want := release + " with the key " + release; got != want {
+				t.Errorf("%s has %q, %v; want %q", task, got, err, want)
+			}
+		}
+	}
+	p.want(t, "honey", "run", "shop_db", p.psql, "-h", "db", "-U", "postgres", "-c", "select item from orders")
+}
+
 func (p shop) testOthers(t *testing.T) {
 	other := p.n1.admin.Add(t, "other", "--role", "deployer", "--stack", "bank")
 	viewer := p.n1.admin.Add(t, "viewer", "--role", "viewer")
@@ -199,7 +232,11 @@ func (p shop) testOthers(t *testing.T) {
 	}{
 		{other, "logs", "there is no stack shop"},
 		{other, "forward shop_db 0:5432", "there is no service shop_db"},
+		{other, "run shop_web tiny env", "there is no service shop_web"},
+		{other, "rollback shop", "there is no stack shop"},
 		{viewer, "forward db 0:5432", "needs the role deployer"},
+		{viewer, "run web tiny env", "needs the role deployer"},
+		{viewer, "rollback", "needs the role deployer"},
 	} {
 		out, err := p.command(t, c.user, p.exe, strings.Fields(c.line)...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), c.want) {

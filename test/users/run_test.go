@@ -232,6 +232,7 @@ func (r runner) testOwnCommand(t *testing.T) {
 	const refusal = "docker service scale shop_db=0"
 	r.command(t, "db").expect(t, 125, refusal)
 	r.command(t, "db", "serve").expect(t, 125, refusal) // the image's
+	r.command(t, "db", "serve", "--single").expect(t, 125, refusal)
 
 	r.docker(t, r.n1, "service", "scale", "-d", "shop_db=0")
 	r.awaitReplica(t, "")

@@ -122,12 +122,14 @@ func TestCreate_refuses(t *testing.T) {
 		command []string
 		want    string
 	}{
-		"no command beside a replica":  {current, database(volume("data")), nil, "own command"},
-		"its command beside a replica": {current, database(volume("data")), []string{"postgres", "-c", "x=y"}, "own command"},
-		"the copy of a global service": {current, global, []string{"psql"}, "own copy"},
-		"a volume named after its ID":  {current, database(volume("{{.Service.ID}}")), []string{"psql"}, "other data"},
-		"an old node":                  {extension.Capabilities{Skep: true, EngineAPI: "full"}, database(), nil, "too old"},
-		"a closed engine":              {extension.Capabilities{Skep: true, OneOffs: true}, database(), nil, "--engine-api"},
+		"no command beside a replica":   {current, database(volume("data")), nil, "own command"},
+		"its command beside a replica":  {current, database(volume("data")), []string{"postgres", "-c", "x=y"}, "own command"},
+		"its command with more options": {current, database(volume("data")), []string{"postgres", "-c", "x=y", "-F"}, "own command"},
+		"options for its entrypoint":    {current, database(volume("data")), []string{"--single"}, "own command"},
+		"the copy of a global service":  {current, global, []string{"psql"}, "own copy"},
+		"a volume named after its ID":   {current, database(volume("{{.Service.ID}}")), []string{"psql"}, "other data"},
+		"an old node":                   {extension.Capabilities{Skep: true, EngineAPI: "full"}, database(), nil, "too old"},
+		"a closed engine":               {extension.Capabilities{Skep: true, OneOffs: true}, database(), nil, "--engine-api"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := newSwarm(t, node("n1", c.can), c.service).create(c.command...)

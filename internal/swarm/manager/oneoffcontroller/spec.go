@@ -137,7 +137,12 @@ func writesData(m *swarmv1.Mount) bool {
 	return localvolume.IsWritableBind(m) || isNamedVolume && !m.GetReadonly()
 }
 
+// hasOwnCommand reports whether c would start the program of service. Entrypoints of images put that program in front
+// of arguments that begin with an option.
 func hasOwnCommand(c, service *swarmv1.ContainerSpec) bool {
+	if slices.Equal(c.GetCommand(), service.GetCommand()) && oneoff.HasOnlyOptions(c.GetArgs()) {
+		return true
+	}
 	own := slices.Concat(service.GetCommand(), service.GetArgs())
 	return slices.Equal(slices.Concat(c.GetCommand(), c.GetArgs()), own) ||
 		oneoff.Repeats(c.GetCommand(), c.GetArgs(), own) || oneoff.Repeats(c.GetCommand(), c.GetArgs(), service.GetArgs())

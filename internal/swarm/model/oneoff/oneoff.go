@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -48,14 +49,20 @@ type Event struct {
 	Message string `json:",omitempty"`
 }
 
-// Repeats reports whether a container with this entrypoint and these arguments runs the command own. A shell does not
-// count: base images have one as their command.
+// Repeats reports whether a container with this entrypoint and these arguments runs the command own, also with
+// further options, as in postgres --single. A shell does not count: base images have one as their command.
 func Repeats(entrypoint, args, own []string) bool {
 	if len(own) == 0 || len(own) == 1 && slices.Contains([]string{"sh", "ash", "bash"}, path.Base(own[0])) {
 		return false
 	}
-	return slices.Equal(args, own) || slices.Equal(slices.Concat(entrypoint, args), own)
+	isOwn := func(words []string) bool {
+		return len(words) >= len(own) && slices.Equal(words[:len(own)], own) && HasOnlyOptions(words[len(own):])
+	}
+	return isOwn(args) || isOwn(slices.Concat(entrypoint, args))
 }
+
+// HasOnlyOptions reports whether arguments are empty or begin with an option, and so name no other program or subcommand.
+func HasOnlyOptions(args []string) bool { return len(args) == 0 || strings.HasPrefix(args[0], "-") }
 
 // OwnCommandMessage returns the refusal to run the command of a service beside its replicas.
 func OwnCommandMessage(service string) string {
