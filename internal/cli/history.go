@@ -66,11 +66,8 @@ func printHistory(out io.Writer, h history.History, zone *time.Location) error {
 	fmt.Fprintln(table, "DEPLOY\tTIME\tUSER\tOUTCOME\tCHANGES")
 	for _, d := range h.Deploys {
 		var changes []string
-		if d.Restores != 0 {
-			changes = append(changes, fmt.Sprintf("back to deploy %d", d.Restores))
-		}
-		for _, c := range d.Changes {
-			changes = append(changes, plan.Printable(c.String()))
+		for _, line := range d.Lines() {
+			changes = append(changes, plan.Printable(line))
 		}
 		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", d.Number, d.Time.In(zone).Format("2006-01-02 15:04 MST"),
 			plan.Printable(d.User), d.Outcome, cmp.Or(strings.Join(changes, "\n\t\t\t\t"), "-"))

@@ -64,6 +64,11 @@ be executed, and 127 if it was not found. Flags after SERVICE belong to the comm
 	flags.StringVarP(&f.request.User, "user", "u", "", "`USER` of the command, as a name or an ID")
 	flags.StringVarP(&f.request.WorkingDir, "workdir", "w", "", "working `DIRECTORY` of the command")
 	flags.BoolVarP(&f.noTTY, "no-tty", "T", false, "use pipes, even if input and output are a terminal")
+	// Users of docker run type these by habit. They describe what the command does anyway.
+	for name, letter := range map[string]string{"interactive": "i", "tty": "t", "rm": ""} {
+		flags.BoolP(name, letter, true, "has no effect")
+		_ = flags.MarkHidden(name) // fails only for an unknown flag
+	}
 	return cmd
 }
 

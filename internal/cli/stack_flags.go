@@ -95,9 +95,10 @@ func (c *stackClient) stackName(args []string) (string, error) {
 }
 
 // service returns the service with a short name in the command's stack, or else with a full name. While the project
-// cannot be read, any name might be a short one, so none is accepted.
+// cannot be read, a name without the prefix of a stack might be a short one, and is refused.
 func (c *stackClient) service(name string) (swarm.Service, error) {
-	if c.projectErr != nil {
+	isFull := slices.ContainsFunc(c.stackNames(), func(stack string) bool { return strings.HasPrefix(name, stack+"_") })
+	if c.projectErr != nil && !isFull {
 		return swarm.Service{}, fmt.Errorf("%w; correct that, or name the stack with --stack", c.projectErr)
 	}
 	for _, full := range []string{stack.ServiceName(c.stack, name), name} {

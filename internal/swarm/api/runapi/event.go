@@ -33,6 +33,8 @@ func describe(v *store.View, taskID string) oneoff.Event {
 		return oneoff.Event{Waiting: fmt.Sprintf("node %s gets the image and creates the container", localvolume.NodeOf(node))}
 	case tasks.Active(t):
 		return oneoff.Event{Waiting: cmp.Or(status.GetErr(), "the managers look for its node and its data")}
+	case tasks.NodeDown(node) && status.GetState() < swarmv1.TaskState_READY:
+		return failed("node %s is down, and the command has not started; run it again", localvolume.NodeOf(node))
 	case tasks.NodeDown(node):
 		return failed("the node of the command is down; what the command has done is unknown")
 	case !tasks.NodeKeepsTasks(node):

@@ -44,6 +44,21 @@ type Deploy struct {
 	Changes  []Change `json:",omitempty"`
 }
 
+// Lines returns the changes for people. Those of a deploy that has not succeeded are only its plan.
+func (d Deploy) Lines() (lines []string) {
+	if d.Restores != 0 {
+		lines = append(lines, fmt.Sprintf("back to deploy %d", d.Restores))
+	}
+	for _, c := range d.Changes {
+		if d.Outcome == OK {
+			lines = append(lines, c.String())
+		} else {
+			lines = append(lines, "planned: "+c.String())
+		}
+	}
+	return lines
+}
+
 // Outcome is how a deploy has ended.
 type Outcome string
 
@@ -55,7 +70,7 @@ const (
 	RolledBack Outcome = "rolled back" // it has failed, and was undone at once
 )
 
-// Change is what a deploy does to a service. It has no value that viewers may not see.
+// Change is what a deploy plans for a service. It has no value that viewers may not see.
 type Change struct {
 	Service string
 	Action  string   // as in a plan

@@ -82,3 +82,12 @@ func TestDecode_readsVersion1(t *testing.T) {
 		t.Errorf("the service has the name %q", name)
 	}
 }
+
+func TestLines_showTheChangesOfAFailedDeployAsAPlan(t *testing.T) {
+	changes := []history.Change{{Service: "shop_web", Action: "create"}}
+	for outcome, want := range map[history.Outcome]string{history.OK: "create shop_web", history.Failed: "planned: create shop_web"} {
+		if got := (history.Deploy{Outcome: outcome, Changes: changes}).Lines(); len(got) != 1 || got[0] != want {
+			t.Errorf("%s: got %q, want %q", outcome, got, want)
+		}
+	}
+}
