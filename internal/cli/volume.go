@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -54,12 +55,20 @@ NAME may be the absolute path of a directory.
 }
 
 func useVolume(ctx context.Context, manager volumeClient, name, node string, out io.Writer) error {
+	var before volumestatus.Volume
+	_ = manager.call(ctx, http.MethodGet, "/"+name, nil, &before) // without a record, it has no standby
 	var resp volumestatus.UseResponse
 	if err := manager.post(ctx, name, "use", url.Values{"node": {node}}, &resp); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "The copy of %s on %s is the current one. Tasks that mount it run there.\n", name, node)
 	fmt.Fprintln(out, "No file was deleted; skep volume ls shows the other copies.")
+	staysAtHome := before.Current != nil && (before.Current.Node.Hostname == node || before.Current.Node.ID == node)
+	if s := before.Standby; s != nil && !s.Time.IsZero() && !staysAtHome {
+		fmt.Fprintf(out, "Warning: that is not the standby, which has the data of %s and may be newer. It becomes the "+
+			"volume %s. To get its data, stop the service, and export and import that.\n",
+			s.TimeText(), localvolume.OlderName(name, s.Time))
+	}
 	if !resp.Verified {
 		fmt.Fprintf(out, "Warning: %s could not be asked whether it has the volume.\n", node)
 	}

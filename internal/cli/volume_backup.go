@@ -93,7 +93,8 @@ func (c volumeClient) export(ctx context.Context, names []string, out, messages 
 	}
 	size, err := io.Copy(out, progress.Reader(resp.Body, export.Size))
 	if err != nil {
-		return fmt.Errorf("the export from %s has broken off, and the archive is incomplete: %w", export.Node, err)
+		return fmt.Errorf("the export from %s has broken off, and the archive is incomplete: %w; "+
+			"if that happens again, the log of skep on that node has the cause", export.Node, err)
 	}
 	progress.Printf("Exported %s from %s: %s. Writers were frozen for %s.", strings.Join(names, ", "), export.Node,
 		volumetext.Size(size), export.Frozen.Round(time.Millisecond))

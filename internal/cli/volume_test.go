@@ -86,3 +86,16 @@ The older copy stays on n1. To remove it: docker volume rm n1/db n1/wal
 		})
 	}
 }
+
+func TestVolumeUse_warnsOfAStandbyThatItPassesOver(t *testing.T) {
+	const volume = `200 {"Current":{"Node":{"Hostname":"n1"}},"Standby":{"Time":"2027-01-01T09:35:02Z"}}`
+	for node, warns := range map[string]bool{"n1": false, "n2": true} {
+		script := scriptedManager{volume, `200 {"Verified":true}`}
+		manager := volumeClient{&extensionClient{endpoint: &dockerhost.Endpoint{}, http: &http.Client{Transport: &script}}}
+		var out strings.Builder
+		err := useVolume(t.Context(), manager, "db", node, &out)
+		if err != nil || strings.Contains(out.String(), "db.older-20270101-093502") != warns {
+			t.Errorf("%s: %v:\n%s", node, err, &out)
+		}
+	}
+}

@@ -159,7 +159,11 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 	t, site, n := g.tasks[0], g.site, view.Nodes.Get(g.site.Node)
 	record, home := site.Record, site.Record.Node
 	service := t.GetServiceAnnotations().GetName()
-	move := "move the data: " + moveCommand(record, "NODE")
+	first := record
+	if i := slices.IndexFunc(site.Volumes, localvolume.IsDirectory); i >= 0 { // no volume moves away from it
+		first = cmp.Or(volumes.Get(view, site.Volumes[i]), record)
+	}
+	move := "move the data: " + moveCommand(first, "NODE")
 	unprotected := slices.DeleteFunc(slices.Clone(site.Volumes), func(name string) bool {
 		return volumes.StandbyOf(view, name) != nil
 	})
@@ -190,7 +194,8 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 	case site.Apart != nil:
 		problem = fmt.Sprintf("lacks the volume %s: that is on %s", site.Apart.Name, site.Apart.Node)
 		remedy = "bring them together: "
-		if len(site.Volumes) == 1 { // or the move would part it from the others
+		// A move may part the volume from others that the task only reads. That is still easier than copying a directory.
+		if len(site.Volumes) == 1 || localvolume.IsDirectory(site.Apart.Name) {
 			remedy += moveCommand(record, site.Apart.Node.String()) + ", or "
 		}
 		remedy += moveCommand(site.Apart, home.String())

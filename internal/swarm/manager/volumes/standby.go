@@ -129,8 +129,8 @@ func CheckFailover(v *store.View, volume string) (*localvolume.Standby, error) {
 		return nil, unmet("the standby of volume %s is on %s, which is down", volume, s.Node)
 	}
 	if WhyUnreadable(v, s.Volumes()) == "" {
-		return nil, unmet("%s is up, and has newer data than the standby; skep volume move %s %s loses none of it. "+
-			"If its disk is broken, shut the machine down first", Get(v, volume).Node, volume, s.Node)
+		return nil, unmet("%s is up, and has newer data than the standby; to keep that, move the data instead. If the "+
+			"machine has just failed, wait until it is Down. If its disk is broken, shut it down first", Get(v, volume).Node)
 	}
 	for name := range s.Tokens {
 		if err := CheckIdle(v, Get(v, name), ""); err != nil {

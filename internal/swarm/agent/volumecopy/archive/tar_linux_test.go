@@ -125,3 +125,20 @@ func FuzzImport_writesOnlyInsideItsDirectory(f *testing.F) {
 		}
 	})
 }
+
+func TestImport_takesPathsThatAreLongerThanASystemCallAllows(t *testing.T) {
+	source, base := memoryDir(t, ""), memoryDir(t, "")
+	root, err := os.OpenRoot(source)
+	must(t, err)
+	defer root.Close()
+	deep := strings.Repeat(strings.Repeat("d", 200)+"/", 30)
+	must(t, errors.Join(root.MkdirAll(deep, 0o755), root.WriteFile(deep+"file", []byte("rows"), 0o644)))
+	to := Destination{Dir: base}
+	must(t, to.Import(t.Context(), bytes.NewReader(exportOf(t, []string{"data"}, source)), "data"))
+	result, err := os.OpenRoot(base + "/" + TreeName)
+	must(t, err)
+	defer result.Close()
+	if got, err := result.ReadFile(deep + "file"); string(got) != "rows" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}

@@ -51,8 +51,10 @@ func (cutOff) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }
 // unpack creates one entry in its directory, which keeps its times. It then calls finish, if that is not nil.
 func (u *unpacker) unpack(h *tar.Header, content io.Reader, finish func(file) error) error {
 	switch {
-	case !filepath.IsLocal(h.Name), len(h.Name) > unix.PathMax:
+	case !filepath.IsLocal(h.Name):
 		return invalid("it is no path within the volume")
+	case strings.Count(path.Clean(h.Name), "/") >= maxDepth:
+		return invalid("directories are nested more than %d levels deep", maxDepth)
 	case min(h.Uid, h.Gid) < 0, u.RootUID != 0 && max(h.Uid, h.Gid) > math.MaxUint16:
 		return invalid("its owner is outside the engine's range of IDs")
 	}

@@ -88,3 +88,24 @@ func TestDirectory_withoutTheLabelKeepsItsReplicaWhileItsNodeCanRunIt(t *testing
 		}
 	})
 }
+
+func TestDirectory_comesBeforeTheVolumesOfItsReplicaInTheAdvice(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		mounts := mounting("data", "log", directory)
+		s.fill("n2", directory, "rows")
+		s.deploy("db", mounts, waiting())
+		s.wantRunning("db", "n2")
+		s.setAvailability("n2", swarmv1.NodeSpec_DRAIN)
+		s.wantWaiting("db", "copy the directory, and run skep volume use /srv/db NODE")
+
+		s.deploy("db", mounts, waiting(), replicas(0))
+		s.wantRunning("db")
+		s.setAvailability("n2", swarmv1.NodeSpec_ACTIVE)
+		s.fill("n1", directory, "rows")
+		s.use(directory, "n1")
+		s.deploy("db", mounts, waiting())
+		s.wantWaiting("db", "skep volume move data n1")
+		s.move("data", "n1")
+		s.wantRunning("db", "n1")
+	})
+}

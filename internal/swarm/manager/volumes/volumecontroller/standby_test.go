@@ -95,7 +95,7 @@ func TestStandby_becomesCurrentOnlyAtTheUsersWord(t *testing.T) {
 		s.fill("n1", "data", "more rows")
 		s.wantStandbys(0, "n2 rows")
 		s.wantStandbys(time.Minute, "n2 more rows")
-		if err := s.failOver(); err == nil || !strings.Contains(err.Error(), "skep volume move") {
+		if err := s.failOver(); err == nil || !strings.Contains(err.Error(), "move the data instead") {
 			s.Fatalf("failover beside a running writer: %v", err)
 		}
 		s.setUp("n1", false)
