@@ -4,6 +4,7 @@ package virtualengine
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -37,6 +38,12 @@ func (u *user) cleanUp() {
 	u.eventually(commandTimeout, func() error {
 		if left, err := u.mgr.get("/containers/json?all=1"); err != nil || strings.TrimSpace(string(left)) != "[]" {
 			return fmt.Errorf("the manager still shows removed objects: %s %v", left, err)
+		}
+		// The manager learns of the removals from events, and a test may list the networks as its first step.
+		var networks []struct{ Name string }
+		list, err := u.mgr.get("/networks")
+		if err := errors.Join(err, json.Unmarshal(list, &networks)); err != nil || len(networks) != len(builtInNetworks()) {
+			return errors.Join(fmt.Errorf("the manager shows the networks %v", networks), err)
 		}
 		return nil
 	})
@@ -114,6 +121,8 @@ func leaveSwarm(ctx context.Context, c *client.Client) error {
 	return err
 }
 
+func builtInNetworks() []string { return []string{"bridge", "host", "none"} }
+
 func removeNetworks(ctx context.Context, c *client.Client) error {
 	networks, err := c.NetworkList(ctx, client.NetworkListOptions{})
 	if err != nil {
@@ -121,7 +130,7 @@ func removeNetworks(ctx context.Context, c *client.Client) error {
 	}
 	var errs []error
 	for _, n := range networks.Items {
-		if !slices.Contains([]string{"bridge", "host", "none"}, n.Name) {
+		if !slices.Contains(builtInNetworks(), n.Name) {
 			_, err := c.NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{})
 			errs = append(errs, err)
 		}
