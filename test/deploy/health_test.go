@@ -2,7 +2,10 @@
 
 package deploy_test
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // selfFile has a service that listens on its own name, and is healthy if that is on port 80.
 const selfFile = `
@@ -18,6 +21,13 @@ services:
 func testHealth(t *testing.T, s *swarm) {
 	p := s.newProject(t, "health")
 	p.write(t, "compose.yaml", selfFile)
+	t.Cleanup(func() {
+		if t.Failed() { // the times of the checks show whether the engine has gone on with them
+			const format = "{{.Name}} {{json .State.Health}}"
+			ids := strings.Fields(p.docker(t, "ps", "--quiet", "--filter", p.inStack()))
+			t.Log(p.docker(t, append([]string{"container", "inspect", "--format", format}, ids...)...))
+		}
+	})
 	p.env = []string{"PORT=81"}
 	p.deploy(t, failed, "--timeout", "10s")
 	eventually(t, func() error {
