@@ -14,7 +14,8 @@
 //
 // In an update, a new task is placed as if the task that it succeeds were gone.
 //
-// A task with local volumes goes to the node with their data (package volumes).
+// A task with local volumes goes to the node with their data (package volumes). A replica that uses the network of its
+// machine stays there (machine.go).
 //
 // A round (plan.go) has these steps:
 //

@@ -2,11 +2,13 @@ package scheduler_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -54,4 +56,59 @@ func TestRun_noticesThatANetworkHasAnotherCarrier(t *testing.T) {
 		return tx.Update(n)
 	})
 	s.until("the task has a node", func(v *store.View) bool { return v.Tasks.Get("web.1").GetNodeId() == "skep1" })
+}
+
+func TestRun_aReplicaFromAComposeFileKeepsTheMachineOfItsAddress(t *testing.T) {
+	host := &swarmv1.TaskSpec{Networks: []*swarmv1.NetworkAttachmentConfig{{Target: "net1"}}}
+	port := []*swarmv1.PortConfig{{PublishedPort: 80, PublishMode: swarmv1.PortConfig_HOST}}
+	crash := func(s *swarm, next *swarmv1.Task) {
+		s.end("web.1")
+		extension.SetNotes(next, extension.TaskNotes{})
+	}
+	beside := func(_ *swarm, next *swarmv1.Task) { extension.SetNotes(next, extension.TaskNotes{Replaces: "web.1"}) }
+	drain := func(s *swarm, _ *swarmv1.Task) { s.node("a", available(swarmv1.NodeSpec_DRAIN)) }
+	exclude := func(_ *swarm, next *swarmv1.Task) { next.Spec = constrained("node.id!=a") }
+	unlabel := func(_ *swarm, next *swarmv1.Task) { next.ServiceAnnotations = &swarmv1.Annotations{Name: "web"} }
+	for name, c := range map[string]struct {
+		spec   *swarmv1.TaskSpec
+		ports  []*swarmv1.PortConfig
+		change func(s *swarm, next *swarmv1.Task)
+		want   string
+	}{
+		"an update on the host network":  {host, nil, nil, "a"},
+		"an update with a host port":     {nil, port, nil, "a"},
+		"a crash":                        {host, nil, crash, "a"},
+		"start-first waits for the port": {nil, port, beside, ""},
+		"a drain":                        {host, nil, drain, "b"},
+		"a constraint":                   {nil, port, exclude, "b"},
+		"not from a Compose file":        {host, nil, unlabel, "b"},
+		"neither network nor port":       {nil, nil, nil, "b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				plugin := &swarmv1.PluginDescription{Type: "Network", Name: "host"}
+				s := newSwarm(t, ready("a", onMachine("a", "10.0.0.1", plugin)), &swarmv1.Network{
+					Id: "net1", Spec: &swarmv1.NetworkSpec{
+						Annotations: &swarmv1.Annotations{Name: "host"}, DriverConfig: &swarmv1.Driver{Name: "host"},
+					},
+				})
+				web := service("web", 1, c.spec)
+				web[0].(*swarmv1.Service).Spec.Annotations.Labels = map[string]string{skeplabel.Compose: "true"}
+				web[1].(*swarmv1.Task).Endpoint = &swarmv1.Endpoint{Spec: &swarmv1.EndpointSpec{Ports: c.ports}}
+				s.create(append(web, service("other", 3, nil)...)...)
+				s.expectNode("web.1", "a")
+				s.create(ready("b", onMachine("b", "10.0.0.2", plugin)))
+				next := s.successor("web.1", c.spec)
+				if c.change != nil {
+					c.change(s, next)
+				}
+				s.create(next)
+				s.expectNode("web.1+", c.want)
+				if c.want == "" {
+					drain(s, nil)
+					s.expectNode("web.1+", "b")
+				}
+			})
+		})
+	}
 }

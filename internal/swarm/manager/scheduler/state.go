@@ -38,6 +38,8 @@ type clusterState struct {
 	networkChanged bool
 	// driverChanged is set if a network has got another driver since the last round.
 	driverChanged bool
+	// hostNetwork is the ID of the network "host".
+	hostNetwork string
 	// nonTaskClaims is the latest result of [Others.Held].
 	nonTaskClaims map[string]*nodeset.Allocation
 	// volumesChanged is set if the site of a task with local volumes may have changed since the last round.
@@ -64,7 +66,7 @@ type specKey struct {
 type groupKey struct {
 	specKey
 	node string // preassigned node, as in global services
-	task string // the ID of the group's only task, if that needs a volumes.Site
+	task string // the ID of the group's only task, if that needs a volumes.Site or keeps its machine
 	// successor is the ID of the group's only task, if that competes with its predecessor.
 	successor string
 }
@@ -121,6 +123,9 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 	}
 	for n := range view.Nodes.All() {
 		cs.updateNode(n)
+	}
+	for n := range view.Networks.All() {
+		cs.trackHostNetwork(n)
 	}
 	var waiting []*swarmv1.Task
 	for t := range view.Tasks.Unordered() {
@@ -183,6 +188,7 @@ func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 			}
 			cs.networkChanged = true
 		case *swarmv1.Network:
+			cs.trackHostNetwork(o)
 			cs.networkChanged = true
 			if old, _ := e.Old.(*swarmv1.Network); old != nil && tasks.NetworkDriver(old) != tasks.NetworkDriver(o) {
 				cs.driverChanged = true
@@ -262,7 +268,7 @@ func (cs *clusterState) enqueue(t *swarmv1.Task) {
 		return
 	}
 	key := groupKey{specKey: specKeyOf(t), node: t.GetNodeId()}
-	if volumes.HasSite(t) || (len(cs.pausedEngines) > 0 && volumes.UsesMachine(t)) {
+	if volumes.HasSite(t) || cs.keepsMachine(t) || (len(cs.pausedEngines) > 0 && volumes.UsesMachine(t)) {
 		key.task = t.GetId()
 	}
 	if predecessorOf(t) != "" && competes(t) {

@@ -48,7 +48,6 @@ func replacedBy(t *swarmv1.Task) string {
 func competes(t *swarmv1.Task) bool {
 	r := t.GetSpec().GetResources().GetReservations()
 	reserves := r.GetNanoCpus() > 0 || r.GetMemoryBytes() > 0 || len(r.GetGeneric()) > 0
-	inHostMode := func(p *swarmv1.PortConfig) bool { return p.GetPublishMode() == swarmv1.PortConfig_HOST }
 	conflicts := t.GetSpec().GetPlacement().GetMaxReplicas() > 0 ||
 		slices.ContainsFunc(t.GetEndpoint().GetSpec().GetPorts(), inHostMode)
 	return reserves || conflicts || t.GetServiceAnnotations().GetLabels()[skeplabel.Run] != ""

@@ -62,7 +62,9 @@ func (cs *clusterState) reserveForFirstReplica(r *round, g *group) []nodeset.Pla
 // reserveAtSite reserves a node for the task of g. It returns one placement or none.
 func (cs *clusterState) reserveAtSite(r *round, g *group) []nodeset.Placement {
 	site := g.site
-	switch {
+	switch machine := cs.machineOf(r.view, g); {
+	case machine != "":
+		return cs.reserveAmong(r, g, 1, []string{machine})
 	case site.Unknown, site.Wait != "", g.key.node != "" && !site.Allows(g.key.node):
 		return nil
 	case g.key.node != "":
@@ -98,7 +100,9 @@ func (cs *clusterState) waitsForRoom(g *group) bool {
 // explainSite returns why the task of g has no node, or "" while the volume controller has yet to decide.
 func (cs *clusterState) explainSite(view *store.View, g *group) string {
 	site := g.site
-	switch {
+	switch machine := cs.machineOf(view, g); {
+	case machine != "":
+		return cs.explainMachine(g, view.Nodes.Get(machine))
 	case site.Unknown, site.Wait != "":
 		return site.Wait
 	case site.Required:

@@ -62,7 +62,7 @@ func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
 // leftNode returns the name of the node on which the slot of t has last used a directory, or "" if t is on the same
 // machine.
 func leftNode(v *store.View, t *swarmv1.Task, directory string) string {
-	id := lastNode(v, t, directory)
+	id := LastStarted(v, t, directory).GetNodeId()
 	last := v.Nodes.Get(id)
 	if id == t.GetNodeId() || tasks.SameHost(last, v.Nodes.Get(t.GetNodeId())) {
 		return ""

@@ -50,7 +50,7 @@ func formerEngine(v *store.View, t *swarmv1.Task) string {
 	if t.GetNodeId() != "" || !extension.MovesTasks(v.Cluster()) {
 		return ""
 	}
-	last := lastNode(v, t, "")
+	last := LastStarted(v, t, "").GetNodeId()
 	if Successor(v, last) == last {
 		return ""
 	}

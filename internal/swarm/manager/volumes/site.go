@@ -237,7 +237,7 @@ func (s *Site) prefer(v *store.View, t *swarmv1.Task, m localvolume.Mount, r *lo
 	if s.Node != "" || anyCopyWillDo || (r == nil && !m.Writes) {
 		return
 	}
-	last := lastNode(v, t, m.Name)
+	last := LastStarted(v, t, m.Name).GetNodeId()
 	node := last
 	if r != nil && r.State == localvolume.Placed {
 		isOwner := r.Owner == t.GetServiceAnnotations().GetName()
@@ -246,22 +246,22 @@ func (s *Site) prefer(v *store.View, t *swarmv1.Task, m localvolume.Mount, r *lo
 			node = r.Node.ID
 		}
 	}
-	if mayUse(v, t, node) {
+	if MayUse(v, t, node) {
 		// Replicas that follow another service's volume may never all fit on its node.
 		hasOwnData := !localvolume.IsDirectory(m.Name) && (m.Exclusive || node == last)
 		s.Node, s.WaitsForRoom = node, hasOwnData && !overlaps(v, t)
 	}
 }
 
-// mayUse reports whether a node is up, is not drained, and meets the constraints of t.
-func mayUse(v *store.View, t *swarmv1.Task, nodeID string) bool {
+// MayUse reports whether a node is up, is not drained, and meets the constraints of t.
+func MayUse(v *store.View, t *swarmv1.Task, nodeID string) bool {
 	n := v.Nodes.Get(Successor(v, nodeID))
 	return tasks.NodeKeepsTasks(n) && MeetsConstraints(t.GetSpec(), n)
 }
 
-// lastNode returns the node of the newest started task in the slot of t, or "". Unless volume is empty, only tasks that
+// LastStarted returns the newest started task in the slot of t, or nil. Unless volume is empty, only tasks that
 // mount it count.
-func lastNode(v *store.View, t *swarmv1.Task, volume string) string {
+func LastStarted(v *store.View, t *swarmv1.Task, volume string) *swarmv1.Task {
 	var last *swarmv1.Task
 	for other := range v.Tasks.BySlot(t.GetServiceId(), t.GetSlot()) {
 		_, mounts := MountOf(v, other, volume)
@@ -269,7 +269,7 @@ func lastNode(v *store.View, t *swarmv1.Task, volume string) string {
 			last = other
 		}
 	}
-	return last.GetNodeId()
+	return last
 }
 
 // overlaps reports whether another task of the slot of t runs until t does, as in a start-first update. t

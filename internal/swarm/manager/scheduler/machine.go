@@ -1,0 +1,67 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// A replica from a Compose file that uses the network or the ports of its machine stays on that machine, because its
+// clients know that address. It leaves when the node is down, is drained or no longer meets the constraints, and when
+// its data is elsewhere.
+
+func (cs *clusterState) trackHostNetwork(n *swarmv1.Network) {
+	if tasks.NetworkDriver(n) == "host" {
+		cs.hostNetwork = n.GetId()
+	}
+}
+
+// keepsMachine reports whether the rule of this file applies to a task that waits for a node.
+func (cs *clusterState) keepsMachine(t *swarmv1.Task) bool {
+	isReplica := t.GetNodeId() == "" && t.GetJobIteration() == nil
+	return isReplica && skeplabel.IsCompose(t.GetServiceAnnotations()) && cs.usesNodeAddress(t)
+}
+
+func (cs *clusterState) usesNodeAddress(t *swarmv1.Task) bool {
+	isHost := func(a *swarmv1.NetworkAttachmentConfig) bool { return a.GetTarget() == cs.hostNetwork }
+	return slices.ContainsFunc(t.GetSpec().GetNetworks(), isHost) ||
+		slices.ContainsFunc(t.GetEndpoint().GetSpec().GetPorts(), inHostMode)
+}
+
+func inHostMode(p *swarmv1.PortConfig) bool { return p.GetPublishMode() == swarmv1.PortConfig_HOST }
+
+// machineOf returns the ID of the node on which the only task of g must stay, or "".
+func (cs *clusterState) machineOf(view *store.View, g *group) string {
+	t := g.first()
+	if g.site.Node != "" || !cs.keepsMachine(t) {
+		return ""
+	}
+	last := view.Tasks.Get(replacedBy(t))
+	if last == nil {
+		last = volumes.LastStarted(view, t, "")
+	}
+	id := last.GetNodeId()
+	if !cs.usesNodeAddress(last) || !g.site.Allows(id) || !volumes.MayUse(view, t, id) {
+		return ""
+	}
+	for other := range view.Tasks.ByNode(id) {
+		if other.GetServiceId() == t.GetServiceId() && other.GetSlot() != t.GetSlot() && tasks.Running(other) {
+			return "" // another replica serves the address, and may have the port that t needs
+		}
+	}
+	return id
+}
+
+// explainMachine returns why the task of g waits for the result of machineOf.
+func (cs *clusterState) explainMachine(g *group, n *swarmv1.Node) string {
+	return extension.NoSuitableNodeMessage(fmt.Sprintf("%s on %s, where clients reach this replica; "+
+		"to start it at another address, add the constraint node.hostname!=%[2]s",
+		cs.nodes.ExplainOn(g.requirements, n.GetId()).Reason(), localvolume.NodeOf(n)))
+}
