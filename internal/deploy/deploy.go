@@ -109,6 +109,7 @@ func (d *Deployment) readTarget(ctx context.Context) (target stack.Target, err e
 		if c.Name == "skep" {
 			target.Skep = semver.Compare("v"+c.Version, "v0.2.0") >= 0
 			target.LikeCompose = semver.Compare(semver.MajorMinor("v"+c.Version), "v0.3") >= 0
+			target.OverlapsOnSharedData = semver.Compare(semver.MajorMinor("v"+c.Version), "v0.4") >= 0
 		}
 	}
 	if target.API, err = apiversion.Parse(d.api.ClientVersion()); err != nil {

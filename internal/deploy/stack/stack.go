@@ -100,6 +100,8 @@ type Target struct {
 	API         apiversion.Version
 	Nodes       int
 	NodeList    []swarm.Node
+	// OverlapsOnSharedData is set from skep 0.4.0 on, where skep.shared-data lets a single replica start first.
+	OverlapsOnSharedData bool
 	// SELinux is set if the manager's engine labels containers.
 	SELinux bool
 	// Deployed has the services that the stack has now, by name, and Data all volumes and recorded directories.
