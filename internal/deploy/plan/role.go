@@ -74,13 +74,17 @@ func (p *planner) refuseIf(err error, subject string) {
 	}
 }
 
-// checkSpec leaves out secrets and configs: the plan has refused those that the user does not see.
 func (p *planner) checkSpec(spec swarm.ServiceSpec, facts access.Facts) error {
+	return p.checkSpecFor(p.have.User, spec, facts)
+}
+
+// checkSpecFor leaves out secrets and configs: the plan has refused those that the user does not see.
+func (p *planner) checkSpecFor(u *access.User, spec swarm.ServiceSpec, facts access.Facts) error {
 	stored, err := p.stored(spec)
 	if container := stored.GetTask().GetContainer(); err == nil && container != nil {
 		container.Secrets, container.Configs = nil, nil
 	}
-	return cmp.Or(err, access.CheckService(p.have.User, stored, facts))
+	return cmp.Or(err, access.CheckService(u, stored, facts))
 }
 
 // facts returns the networks that the swarm has or will have, by name.

@@ -22,6 +22,7 @@ import (
 func NewRollback(name string, release *history.Release, have *State) (*Plan, error) {
 	p := newPlanner(&stack.Stack{Name: name}, have)
 	p.Restores = release.Number
+	release = withoutJobs(*release)
 	for _, s := range release.Services {
 		p.want.Services = append(p.want.Services, &stack.Service{Spec: clone(s.Spec), After: s.After})
 	}
@@ -47,7 +48,7 @@ func NewRollback(name string, release *history.Release, have *State) (*Plan, err
 // restore adapts a recorded service to what does not go back. versions is history.Release.Versions.
 func (p *planner) restore(u *user, versions map[string]uint64) {
 	for _, c := range referencesOf(u.Spec) {
-		p.restoreContent(c, versions[c.ID])
+		p.restoreContent(u, c, versions[c.ID])
 	}
 	u.Spec.TaskTemplate.ForceUpdate = 0
 	delete(u.Spec.Labels, skeplabel.LinkedLabel)
@@ -64,10 +65,11 @@ func (p *planner) restore(u *user, versions map[string]uint64) {
 
 // referencesOf returns the secrets and configs of a spec.
 func referencesOf(spec swarm.ServiceSpec) (all []Content) {
-	for _, r := range spec.TaskTemplate.ContainerSpec.Secrets {
+	container := cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{})
+	for _, r := range container.Secrets {
 		all = append(all, Content{Kind: stack.Secret, Name: r.SecretName, ID: r.SecretID})
 	}
-	for _, r := range spec.TaskTemplate.ContainerSpec.Configs {
+	for _, r := range container.Configs {
 		all = append(all, Content{Kind: stack.Config, Name: r.ConfigName, ID: r.ConfigID})
 	}
 	return all
@@ -84,9 +86,10 @@ func (p *planner) findContent(c Content) (Stored, bool) {
 }
 
 // restoreContent chooses the secret or config that has the name of a recorded one now.
-func (p *planner) restoreContent(c Content, version uint64) {
+func (p *planner) restoreContent(u *user, c Content, version uint64) {
 	if has, exists := p.findContent(c); exists && (has.ID != c.ID || has.Version != version) {
 		p.warn("%s %s was changed after deploy %d, and does not go back", c.Kind, c.Name, p.Restores)
+		p.checkChangedContent(u, has)
 		c.ID = has.ID
 	}
 	p.contents[string(c.Kind)+" "+c.Name] = c
@@ -97,11 +100,7 @@ func (p *planner) keepDataLabels(u *user) {
 	labels, old := u.Spec.Labels, u.old.Spec.Labels
 	p.linked[u.Spec.Name] = old[skeplabel.LinkedLabel]
 	if labels[projectpath.Label] != "" && labels[projectpath.Label] != old[projectpath.Label] {
-		var layout projectpath.Layout
-		if err := errors.Join(layout.Merge(old[projectpath.Label]), layout.Merge(labels[projectpath.Label])); err != nil {
-			p.refuse("service %s: %v", u.Spec.Name, err)
-		}
-		labels[projectpath.Label] = layout.String()
+		labels[projectpath.Label] = projectpath.Restored(p.Stack, u.Spec, u.old.Spec)
 	}
 	container := u.Spec.TaskTemplate.ContainerSpec
 	files := cmp.Or(u.old.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Labels[stack.FilesLabel]

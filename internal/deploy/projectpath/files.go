@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,9 @@ type Files struct {
 	// FS has the directory or file under Name. It is nil if the path does not exist here.
 	FS   fs.FS
 	Name string
+	// Mounted has the paths that the project mounts now. Nothing else is sent, even if the volume is that of a directory
+	// around them: only a label says that, and a deployer can write the label and read the volume.
+	Mounted []Key
 	// IsSupplied reports whether the project supplies a file or directory.
 	IsSupplied func(Key) bool
 	// IsApart reports whether the contents of a directory belong elsewhere, such as into a volume of their own.
@@ -35,7 +39,7 @@ type Summary struct {
 	Count int
 	Bytes int64
 	// Supplied is a hash of the supplied files, and Seed one of the names, sizes and times of the others. Each is empty
-	// if there are no such files.
+	// if there are no such files. Both include the files that are not mounted, as the hashes in stored services do.
 	Supplied, Seed string
 	// Unreadable is the first error from the seed. It matters only for a new volume.
 	Unreadable error
@@ -46,6 +50,7 @@ type entry struct {
 	*tar.Header
 	name       string // in Files.FS
 	isSupplied bool
+	isWithheld bool
 	err        error // if set, Header is nil
 }
 
@@ -61,6 +66,7 @@ func (f *Files) walk(visit func(entry) error) error {
 		}
 		key := f.Key.Join(rest)
 		e := entry{name: name, isSupplied: f.IsSupplied(key), err: err}
+		e.isWithheld = f.withholds(key)
 		switch {
 		case err != nil:
 			return visit(e)
@@ -84,6 +90,11 @@ func (f *Files) walk(visit func(entry) error) error {
 		}
 		return fs.SkipDir
 	})
+}
+
+// withholds reports whether a path is neither in a mounted one nor on the way to one.
+func (f *Files) withholds(key Key) bool {
+	return !slices.ContainsFunc(f.Mounted, func(m Key) bool { return m.Contains(key) || key.Contains(m) })
 }
 
 func (f *Files) header(name string, d fs.DirEntry, inVolume string) (*tar.Header, error) {
@@ -111,6 +122,8 @@ func (f *Files) Scan() (s Summary, err error) {
 	supplied, seed := sha256.New(), sha256.New()
 	err = f.walk(func(e entry) error {
 		switch {
+		case e.err != nil && e.isWithheld:
+			return nil
 		case e.err != nil && e.isSupplied:
 			return e.err
 		case e.err != nil:
@@ -119,7 +132,9 @@ func (f *Files) Scan() (s Summary, err error) {
 		case e.Typeflag == tar.TypeDir:
 			return nil
 		}
-		s.Count, s.Bytes = s.Count+1, s.Bytes+e.Size
+		if !e.isWithheld {
+			s.Count, s.Bytes = s.Count+1, s.Bytes+e.Size
+		}
 		if !e.isSupplied {
 			fmt.Fprintf(seed, "%q %d %d\n", e.Name, e.Size, e.ModTime.UnixNano())
 			s.Seed = fmt.Sprintf("%.8x", seed.Sum(nil))
@@ -157,6 +172,14 @@ func (f *Files) Pack(to io.Writer, withSeed bool, planned Summary) error {
 		switch isRoot := e.err == nil && e.Name == "./"; {
 		case !e.isSupplied && !withSeed && !isRoot:
 			return nil
+		case e.isWithheld && (withSeed || e.err != nil):
+			return nil
+		case e.isWithheld && f.withholds(f.Key.Join(e.Name).Join("..")):
+			return nil
+		case e.isWithheld:
+			// The node removes supplied files that the archive lacks, but older tasks may still mount them. An empty
+			// file that is not supplied keeps all that the volume has under that name.
+			return archive.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: path.Clean(e.Name), Mode: 0o600})
 		case e.err != nil:
 			return e.err
 		case e.isSupplied:

@@ -16,6 +16,7 @@ import (
 )
 
 // Label of a service has the part of its stack's [Layout] that the service uses, as JSON. Fields are only added.
+// Deployers can write it too: see [Confirmed].
 const Label = "skep-deploy.paths"
 
 // Layout says where the paths of a project are. A stack keeps it from one deploy to the next.
@@ -55,11 +56,16 @@ func (l *Layout) Merge(label string) error {
 	if err := json.Unmarshal([]byte(cmp.Or(label, "{}")), &other); err != nil {
 		return fmt.Errorf("the label %s is invalid: %w", Label, err)
 	}
+	l.AddAll(other)
+	return nil
+}
+
+// AddAll adds what another layout has and the layout lacks.
+func (l *Layout) AddAll(other Layout) {
 	l.Root = cmp.Or(l.Root, other.Root)
 	for key, place := range other.Places {
 		l.Add(key, place)
 	}
-	return nil
 }
 
 // Add gives a path a place, unless it has one.

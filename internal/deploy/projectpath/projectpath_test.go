@@ -42,7 +42,7 @@ func TestPack_sendsTheSeedOnlyOnceAndNeverHalfChanged(t *testing.T) {
 		"app/link": {Mode: fs.ModeSymlink, Data: []byte("rows")}, "app/socket": {Mode: fs.ModeSocket},
 	}
 	f := &projectpath.Files{
-		Key: "app", FS: disk, Name: "app", Missing: []projectpath.Key{"app/logs"},
+		Key: "app", FS: disk, Name: "app", Mounted: []projectpath.Key{"app"}, Missing: []projectpath.Key{"app/logs"},
 		IsSupplied: func(k projectpath.Key) bool { return k == "app/main.py" },
 		IsApart:    func(k projectpath.Key) bool { return k == "app/db" },
 	}

@@ -1,14 +1,16 @@
 package stack
 
 import (
+	"cmp"
+	"maps"
 	"slices"
-	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // recall finds the places that earlier deploys have chosen: in the labels of the services, in the mounts of services from
@@ -17,9 +19,42 @@ func (t *translator) recall() {
 	if !t.target.LikeCompose {
 		return
 	}
+	t.recallServices()
+	deployed := projectpath.Layout{Places: maps.Clone(t.before.Places)}
+	for _, m := range t.paths {
+		for _, v := range t.target.Data {
+			_, isDeployed := t.target.Deployed[v.Owner]
+			isUnused := v.Owner == t.scoped(m.user.Name) && v.Current != nil && (!isDeployed || len(v.Services) == 0)
+			switch {
+			case v.State == localvolume.GivenUp:
+			case v.Name == projectpath.VolumeName(t.stack.Name, m.key) && !deployed.TouchesDirectory(m.key):
+				claimed := t.claimed.Places[m.key] // a rollback takes a mount away, but leaves its hashes
+				t.before.Add(m.key, m.inOwnVolume(projectpath.Place{
+					Source: v.Name, Written: v.Owner != "" || t.isWritten(m.key), Supplied: claimed.Supplied, Seed: claimed.Seed,
+				}))
+			case isUnused && !isDeployed && !m.ReadOnly && t.isBestMatch(m, v.Name):
+				t.before.Add(m.key, projectpath.Place{Source: v.Name, Node: v.Current.Node.Hostname, Written: true})
+			case isUnused && t.before.Places[m.key].IsVolume() && !m.ReadOnly && t.isBestMatch(m, v.Name):
+				t.warn("%s stays the volume %s, and not %s on %s; to use that directory, mount it by its absolute path",
+					m.key, t.before.Places[m.key].Source, v.Name, v.Current.Node)
+			}
+		}
+	}
+	t.followHomes()
+}
+
+// recallServices finds the places that the deployed services have. Those with directories come first, because only an
+// admin can have stored them. A deployer can have stored any other, so its volumes never take the place of a directory.
+func (t *translator) recallServices() {
+	var volumes projectpath.Layout
 	for _, s := range sortedValues(t.target.Deployed) {
-		if err := t.before.Merge(s.Labels[projectpath.Label]); err != nil {
-			t.refuse(err.Error(), "services", strings.TrimPrefix(s.Name, t.scoped("")))
+		if err := t.claimed.Merge(s.Labels[projectpath.Label]); err != nil {
+			t.warn("service %s: %v; it is ignored", s.Name, err)
+		}
+		if confirmed := projectpath.Confirmed(t.stack.Name, s); confirmed.HasDirectory() {
+			t.before.AddAll(confirmed)
+		} else {
+			volumes.AddAll(confirmed)
 		}
 	}
 	for _, m := range t.paths {
@@ -30,23 +65,27 @@ func (t *translator) recall() {
 			}
 		}
 	}
-	for _, m := range t.paths {
-		for _, v := range t.target.Data {
-			_, isDeployed := t.target.Deployed[v.Owner]
-			isUnused := v.Owner == t.scoped(m.user.Name) && v.Current != nil && (!isDeployed || len(v.Services) == 0)
-			switch {
-			case v.State == localvolume.GivenUp:
-			case v.Name == projectpath.VolumeName(t.stack.Name, m.key):
-				t.before.Add(m.key, m.inOwnVolume(projectpath.Place{Source: v.Name, Written: v.Owner != "" || t.isWritten(m.key)}))
-			case isUnused && !isDeployed && !m.ReadOnly && t.isBestMatch(m, v.Name):
-				t.before.Add(m.key, projectpath.Place{Source: v.Name, Node: v.Current.Node.Hostname, Written: true})
-			case isUnused && t.before.Places[m.key].IsVolume() && !m.ReadOnly && t.isBestMatch(m, v.Name):
-				t.warn("%s stays the volume %s, and not %s on %s; to use that directory, mount it by its absolute path",
-					m.key, t.before.Places[m.key].Source, v.Name, v.Current.Node)
-			}
+	for key, place := range volumes.Places {
+		if !t.before.TouchesDirectory(key) {
+			t.before.Add(key, place)
 		}
 	}
-	t.followHomes()
+	// Unless a directory confirms the root, new paths are in the folder of this deploy, or become volumes.
+	if root := t.claimed.Root; root != nil && *root != t.target.Here {
+		t.before.Root = cmp.Or(t.before.Root, &projectpath.Root{})
+	}
+}
+
+// warnOfIgnoredPlace warns if a label has another place for a mounted path, and recall has not accepted it.
+func (t *translator) warnOfIgnoredPlace(key projectpath.Key) {
+	claimed, chosen := t.claimed.Places[key].Source, t.layout.Places[key].Source
+	isGivenUp := slices.ContainsFunc(t.target.Data, func(v volumestatus.Volume) bool {
+		return v.Name == claimed && v.State == localvolume.GivenUp
+	})
+	if !isGivenUp && !slices.Contains([]string{"", chosen, t.before.Places[key].Source}, claimed) {
+		t.warn("%s is %s. A label %s says %s, which the stack's mounts do not confirm; "+
+			"if your data is there, name that source in the file", key, chosen, projectpath.Label, claimed)
+	}
 }
 
 // followHomes applies the user's word on directories. One that was given up gets a new place. If skep volume use has taken

@@ -37,9 +37,12 @@ type Upload struct {
 // addFiles adds the volumes of the project's paths, with their files.
 func (t *translator) addFiles() {
 	for _, m := range t.paths {
+		if m.isCopy {
+			continue
+		}
 		m = t.wholeOf(m)
 		place := t.layout.Places[m.key]
-		if m.isCopy || place.Source != projectpath.VolumeName(t.stack.Name, m.key) || t.volumes[place.Source].Upload != nil {
+		if place.Source != projectpath.VolumeName(t.stack.Name, m.key) || t.volumes[place.Source].Upload != nil {
 			continue
 		}
 		u := &Upload{Files: t.filesOf(m), Source: m.Source}
@@ -138,6 +141,11 @@ func (t *translator) filesOf(m *pathMount) *projectpath.Files {
 	f.IsApart = func(key projectpath.Key) bool {
 		place, hasPlace := t.layout.Places[key]
 		return key == ".git" || (hasPlace && place.Source != t.layout.Places[m.key].Source)
+	}
+	for _, other := range t.paths {
+		if !other.isCopy && other.user.hasPlaces() && t.layout.Places[other.key].IsVolume() {
+			f.Mounted = append(f.Mounted, other.key)
+		}
 	}
 	return f
 }

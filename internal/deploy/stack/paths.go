@@ -93,6 +93,7 @@ func (t *translator) layOut(all []*workload) {
 		m.isCopy = t.tryCopy(m, lasting.Places[m.key].Source != "" || t.isHere(m.key, t.before.Places[m.key]))
 		if !m.isCopy && m.user.hasPlaces() {
 			t.addPlace(m, &lasting)
+			t.warnOfIgnoredPlace(m.key)
 		}
 	}
 	t.addFiles()

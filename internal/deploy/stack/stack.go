@@ -130,6 +130,8 @@ type translator struct {
 	written []projectpath.Key
 	// before is the layout of earlier deploys, and layout that of this one.
 	before, layout projectpath.Layout
+	// claimed has all that the labels of the deployed services say. No place is taken from it.
+	claimed projectpath.Layout
 	// builtFor has the builds by the names of services, and builtAs by the full names in their image and build.tags.
 	builtFor, builtAs map[string]*build.Build
 	refusals          []error
