@@ -40,13 +40,21 @@ func (v visibleNetworks) resolve(name string) (found []netip.Addr, known bool) {
 		return nil, false
 	}
 	best := all[0]
-	// While an update adds a network to a service, its ready tasks are only in the other networks.
+	// While an update adds a network to a service or removes one, only some of its tasks are in that network.
 	for _, c := range all[1:] {
-		if c.service != "" && c.nameOwner == best.nameOwner && c.readiness() > best.readiness() {
+		if c.service != "" && c.nameOwner == best.nameOwner && c.servesBetter(best) {
 			best = c
 		}
 	}
 	return best.network.lookup(best.name, best.nameOwner, best.asker), true
+}
+
+// servesBetter reports whether a service has readier tasks in the network of c than in that of other, or else more.
+func (c candidate) servesBetter(other candidate) bool {
+	if own, others := c.readiness(), other.readiness(); own != others {
+		return own > others
+	}
+	return len(c.network.tasks[c.service]) > len(other.network.tasks[c.service])
 }
 
 // readiness returns that of the best task that the candidate's service has in the candidate's network.

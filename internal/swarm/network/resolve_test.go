@@ -68,6 +68,10 @@ func TestResolve_givesANameOneMeaning(t *testing.T) {
 		{"the networks of the own stack come first", "stage", "api", "[10.0.1.3]",
 			networks{in("router_net", stage), in("stage_net", stacked("stage_api", 3))}},
 		{"then those of other stacks", "", "api", "[10.0.1.2]", networks{in("edge", prod), in("stage_net", stage)}},
+		{"a network that a service leaves comes last", "stage", "api", "[10.0.1.3]", networks{
+			in("a", stage, member("t1", "stage_api", 1, ready)),
+			in("b", stacked("stage_api", 3), member("t1", "stage_api", 1, ready), member("t2", "stage_api", 2, ready)),
+		}},
 		{"then their names decide", "router", "api", "[10.0.1.2]", networks{in("a", stage), in("b", prod)}},
 	} {
 		asker := member("asker", "a removed service", 99, ready)

@@ -248,6 +248,37 @@ func TestRun_updatedServicesKeepTheirResources(t *testing.T) {
 	})
 }
 
+func TestRun_keepsAVirtualAddressUntilTheLastTaskHasLeftItsNetwork(t *testing.T) {
+	lead(t, func(s *swarm) {
+		s.create(network("old", nil), network("new", nil), &swarmv1.Node{Id: "n1"}, web("web", nil, "old"))
+		virtual := func() []*swarmv1.Endpoint_VirtualIP {
+			return s.store.View().Services.Get("web").GetEndpoint().GetVirtualIps()
+		}
+		before := virtual()[0]
+		task, err := s.run("web", "n1")
+		if err != nil {
+			s.Fatal(err)
+		}
+		s.change(func(tx *store.Tx) error {
+			service := store.Copy(tx.Services.Get("web"))
+			service.Spec = web("web", nil, "new").Spec
+			return tx.Update(service)
+		})
+		s.end(task) // it is not replaced yet
+		if got := virtual(); len(got) != 2 || !proto.Equal(got[1], before) {
+			s.Errorf("with a task in the old network, the service has %v; want a new address and %v", got, before)
+		}
+		s.change(func(tx *store.Tx) error {
+			replaced := store.Copy(tx.Tasks.Get(task.GetId()))
+			replaced.DesiredState = swarmv1.TaskState_SHUTDOWN
+			return tx.Update(replaced)
+		})
+		if got := virtual(); len(got) != 1 || got[0].GetNetworkId() != "new" {
+			s.Errorf("without a task in the old network, the service has %v", got)
+		}
+	})
+}
+
 func TestRun_detachesNodesFromUnusedNetworks(t *testing.T) {
 	lead(t, func(s *swarm) {
 		s.create(network("ingress", &swarmv1.NetworkSpec{Ingress: true}), network("a", nil), network("b", nil), &swarmv1.Node{Id: "n1"})

@@ -11,6 +11,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // attachments returns the networks that a task's spec requests.
@@ -52,11 +53,35 @@ func virtualIn(view *store.View, s *swarmv1.Service) ([]part, error) {
 		if n == nil {
 			return nil, fmt.Errorf("network %s is not there any more", a.GetTarget())
 		}
-		if swarmv1.SpansNodes(n.GetSpec()) && !slices.ContainsFunc(parts, func(p part) bool { return p.network == n.GetId() }) {
+		if swarmv1.SpansNodes(n.GetSpec()) && !hasNetwork(parts, n) {
+			parts = append(parts, partsOf(n)...)
+		}
+	}
+	// The service keeps its address in a network of an earlier spec until its last task has left that network.
+	for _, v := range s.GetEndpoint().GetVirtualIps() {
+		n := view.Networks.Get(v.GetNetworkId())
+		if n != nil && !hasNetwork(parts, n) && hasTaskIn(view, s, n) {
 			parts = append(parts, partsOf(n)...)
 		}
 	}
 	return parts, nil
+}
+
+func hasNetwork(parts []part, n *swarmv1.Network) bool {
+	return slices.ContainsFunc(parts, func(p part) bool { return p.network == n.GetId() })
+}
+
+// hasTaskIn reports whether a service has a task that requests a network. A task that has crashed counts until the
+// orchestrator has replaced it, because its replacement may have the same spec.
+func hasTaskIn(view *store.View, s *swarmv1.Service, n *swarmv1.Network) bool {
+	requests := func(a *swarmv1.NetworkAttachmentConfig) bool { return view.Networks.Find(a.GetTarget()) == n }
+	for t := range view.Tasks.ByService(s.GetId()) {
+		isCurrent := !tasks.Ended(t) || t.GetDesiredState() <= swarmv1.TaskState_RUNNING
+		if isCurrent && slices.ContainsFunc(t.GetSpec().GetNetworks(), requests) {
+			return true
+		}
+	}
+	return false
 }
 
 // complete reports whether a service's endpoint matches its spec.

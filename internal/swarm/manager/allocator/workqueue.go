@@ -95,6 +95,9 @@ func (a *Allocator) onCommit(commit *store.Commit, todo *workQueue) {
 				al.release(o.GetId(), a.now())
 				todo.retry()
 			}
+			if (gone || tasks.Ended(o)) && len(o.GetSpec().GetNetworks()) > 0 {
+				todo.services[o.GetServiceId()] = true // this may have been its last task in a network
+			}
 			if !gone && endedAttachment(o) {
 				todo.ended = append(todo.ended, o.GetId())
 			}
@@ -119,6 +122,7 @@ func (a *Allocator) onCommit(commit *store.Commit, todo *workQueue) {
 			if n := al.networks[o.GetId()]; n != nil {
 				al.detachNodes(n, todo)
 				al.releaseNetwork(n)
+				todo.everyService(a.store.View()) // some may have kept an address there for earlier tasks
 			}
 			todo.retry()
 		case *swarmv1.Node:

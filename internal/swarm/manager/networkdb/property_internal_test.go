@@ -94,6 +94,10 @@ func (w *simulation) step(r *rapid.T, tx *store.Tx) error {
 	}
 	state := rapid.SampledFrom([]swarmv1.TaskState{swarmv1.TaskState_PENDING, swarmv1.TaskState_ASSIGNED, swarmv1.TaskState_RUNNING, swarmv1.TaskState_RUNNING, swarmv1.TaskState_FAILED}).Draw(r, "state")
 	t := task(fmt.Sprint("t", i), rapid.SampledFrom([]string{"", "n0", "n1", "n2"}).Draw(r, "node"), state, someNetworks.Draw(r, "networks")...)
+	t.ServiceId = fmt.Sprint("s", i/2)
+	for _, a := range t.GetNetworks() {
+		a.Aliases = rapid.SliceOfN(rapid.SampledFrom([]string{"also", "api", "www"}), 0, 2).Draw(r, "aliases")
+	}
 	return set(tx, tx.Tasks.Get(t.GetId()), t, gone)
 }
 

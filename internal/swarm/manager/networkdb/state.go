@@ -1,6 +1,7 @@
 package networkdb
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -24,6 +25,7 @@ type networkState struct {
 	ingress   map[*network]bool // ingress networks, which all nodes need
 	services  map[string]*serviceState
 	tasks     map[string]*swarmv1.Task // tasks that have an address
+	taskNames map[string]taskNames     // by service ID
 	nodes     map[string]*nodeState
 	// Nodes that may have updates: single ones, and all nodes of changed networks.
 	dirtyNodes    map[string]bool
@@ -61,7 +63,7 @@ func newNetworkState(view *store.View, after uint64) *networkState {
 	b := &networkState{
 		version: max(after+1, view.Version()), networks: map[string]*network{}, idsByName: map[string]string{}, ingress: map[*network]bool{},
 		services: map[string]*serviceState{}, tasks: map[string]*swarmv1.Task{}, nodes: map[string]*nodeState{},
-		dirtyNodes: map[string]bool{}, dirtyNetworks: map[*network]bool{},
+		dirtyNodes: map[string]bool{}, dirtyNetworks: map[*network]bool{}, taskNames: map[string]taskNames{},
 	}
 	for n := range view.Networks.All() {
 		b.setNetwork(n.GetId(), n)
@@ -170,7 +172,7 @@ func (b *networkState) setService(id string, now *swarmv1.Service) {
 	}
 }
 
-// networksOf returns the networks that a service is attached to or has an address in, with its
+// networksOf returns the networks that a service is attached to or has an address or a task in, with its
 // aliases.
 func (b *networkState) networksOf(s *swarmv1.Service) map[string][]string {
 	in := map[string][]string{}
@@ -188,6 +190,7 @@ func (b *networkState) networksOf(s *swarmv1.Service) map[string][]string {
 	for _, v := range s.GetEndpoint().GetVirtualIps() {
 		in[v.GetNetworkId()] = in[v.GetNetworkId()] // also without aliases
 	}
+	b.taskNames[s.GetId()].addTo(in)
 	return in
 }
 
@@ -214,6 +217,11 @@ func (b *networkState) setTask(id string, now *swarmv1.Task) {
 		p := b.node(now.GetNodeId())
 		p.tasks[id], b.tasks[id] = true, now
 		b.putMembers(now, has, p.node)
+	}
+	gained := b.countNames(now, has, 1)
+	lost := b.countNames(old, had, -1)
+	if s := b.services[cmp.Or(now, old).GetServiceId()]; s != nil && (gained || lost) {
+		b.setService(s.service.GetId(), s.service)
 	}
 }
 
