@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"context"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -20,14 +21,22 @@ const maxChanges = 3 << 20
 //
 // The first message is never split, whatever its size: nodes stop all tasks that are not in it.
 func (d *Dispatcher) Assignments(request *swarmv1.AssignmentsRequest, stream grpc.ServerStreamingServer[swarmv1.AssignmentsMessage]) error {
-	r, signal, err := d.session(stream.Context(), request.GetSessionId())
+	out := &assignmentStream{stream: stream}
+	return d.followAssignments(stream.Context(), request.GetSessionId(), out.send)
+}
+
+// followAssignments calls send with all assignments of the calling node, and then with their changes, which may be
+// none. It returns when the session ends, or the node opens another stream.
+func (d *Dispatcher) followAssignments(
+	ctx context.Context, sessionID string, send func([]*swarmv1.AssignmentChange) error,
+) error {
+	r, signal, err := d.session(ctx, sessionID)
 	if err != nil {
 		return err
 	}
-	nodeID := rpc.CallerFrom(stream.Context()).NodeID
+	nodeID := rpc.CallerFrom(ctx).NodeID
 	changes := r.changes.subscribe(nodeID)
 	defer r.changes.unsubscribe(nodeID, changes)
-	out := &assignmentStream{stream: stream}
 	sent := newSentState(nodeID)
 	for {
 		select {
@@ -38,15 +47,15 @@ func (d *Dispatcher) Assignments(request *swarmv1.AssignmentsRequest, stream grp
 			return signal.err
 		case <-r.done:
 			return errDisconnect
-		case <-stream.Context().Done():
-			return stream.Context().Err()
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 		changed, all := r.changes.take(changes)
 		view := r.cfg.Store.View()
 		if all {
 			changed = sent.allTasks(view)
 		}
-		if err := out.send(sent.diff(view, changed)); err != nil {
+		if err := send(sent.diff(view, changed)); err != nil {
 			return err
 		}
 	}
