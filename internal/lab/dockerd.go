@@ -63,7 +63,6 @@ func (l layout) dockerdArgs(m *machineState, addr netip.Addr) []string {
 		// The systemd driver needs a running systemd.
 		"--exec-opt", "native.cgroupdriver=cgroupfs",
 		"--cgroup-parent", l.machineCgroup(m.Name),
-		"--log-opt", "max-size=1m",
 		// The LAN has no IPv6, and its firewall is a quarter of the processor time of a start.
 		"--ip6tables=false",
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
 )
@@ -11,7 +12,12 @@ import (
 // engineRun holds what stays the same while one stream of events is open, and so the engine has not restarted.
 type engineRun struct {
 	info atomic.Pointer[system.Info] // nil until it is needed
+
+	probing   chan struct{}        // a semaphore that guards logConfig
+	logConfig *container.LogConfig // the engine's default; nil until it is needed
 }
+
+func newEngineRun() *engineRun { return &engineRun{probing: make(chan struct{}, 1)} }
 
 // settings returns the engine's answer to docker info, for the fields that only a restart changes. That request
 // is expensive: the engine runs several programs for it.

@@ -79,7 +79,11 @@ func (e *Executor) create(ctx context.Context, t *swarmv1.Task, spec *containers
 func (e *Executor) tryCreate(
 	ctx context.Context, t *swarmv1.Task, spec *containerspec.Spec, image taskImage, mounts []mount.Mount,
 ) error {
-	mounts, err := e.resolveVolumes(ctx, t, mounts)
+	logConfig, err := e.limitLog(ctx, t, image.ref, spec.Host.LogConfig)
+	if err != nil {
+		return err
+	}
+	mounts, err = e.resolveVolumes(ctx, t, mounts)
 	if err == nil && localvolume.TaskKeepsAnonymous(t) {
 		mounts, err = e.nameAnonymous(ctx, t, image.ref, mounts)
 	}
@@ -97,6 +101,7 @@ func (e *Executor) tryCreate(
 	acquired := time.Now()
 
 	request := spec.Request(image.ref, image.notice, mounts, endpoints)
+	request.HostConfig.LogConfig = logConfig
 	if err := e.createAndConnect(ctx, t, request, endpoints); err != nil {
 		return e.networks.explain(ctx, t, acquired, err)
 	}

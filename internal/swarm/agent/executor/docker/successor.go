@@ -33,9 +33,13 @@ func (e *Executor) checkSuccessor(ctx context.Context, t *swarmv1.Task) error {
 	}
 	return preflight.Check{
 		Engine: e.engine.api(), Container: c, Predecessor: old, Cache: &e.checked, Logger: e.log,
-		// No task has this ID, so Clean removes the probes that a crash has left.
-		ProbeLabels: map[string]string{skeplabel.Task: t.GetId() + "-check", containerspec.LabelNodeID: t.GetNodeId()},
+		ProbeLabels: probeLabels(t),
 	}.Run(ctx)
+}
+
+// probeLabels returns labels with an ID that no task has, so Clean removes the probes that a crash has left.
+func probeLabels(t *swarmv1.Task) map[string]string {
+	return map[string]string{skeplabel.Task: t.GetId() + "-check", containerspec.LabelNodeID: t.GetNodeId()}
 }
 
 // findRunning returns the running container of the task with an ID, or nil if this engine has none.

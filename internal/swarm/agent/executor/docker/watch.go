@@ -129,7 +129,7 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 		return false, err
 	default:
 	}
-	e.engineRun.Store(&engineRun{})
+	e.engineRun.Store(newEngineRun())
 	defer e.engineRun.Store(nil)
 	e.watch.notifyAll(nil)
 	e.setEngineRoot(ctx)
