@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -40,6 +41,7 @@ type daemonFlags struct {
 	volumeMoveLimit string
 	runOptions      string
 	engine          string
+	hostname        string
 	listenAddr      string
 	advertiseAddr   string
 	controlSocket   string
@@ -65,6 +67,9 @@ const (
 	defaultDaemonHost = "unix:///run/skep.sock"
 	controlSocket     = "control.sock"
 )
+
+// validHostname matches the names that constraints and NODE/NAME can express, up to the length that Linux allows.
+var validHostname = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$`)
 
 func newDaemonCommand() *cobra.Command {
 	var f daemonFlags
@@ -135,6 +140,8 @@ func (f *daemonFlags) register(cmd *cobra.Command) {
 		"largest `SIZE` of volumes that move with their replica in a drain or for a constraint; 0 moves none; "+
 			"must be the same on all managers")
 	flags.StringVar(&f.engine, "engine", "unix:///var/run/docker.sock", "`ADDRESS` of this machine's engine: unix:///path or tcp://host:port")
+	flags.StringVar(&f.hostname, "hostname", "",
+		"`NAME` of this node in the swarm, as in docker node ls and node.hostname (default: the engine's hostname)")
 	flags.StringVar(&f.listenAddr, "listen-addr", "", "`ADDRESS` or interface on which a manager listens for other nodes (default 0.0.0.0:2377)")
 	flags.StringVar(&f.advertiseAddr, "advertise-addr", "", "`ADDRESS` or interface advertised to other nodes (default: this machine's address, if it has only one)")
 	flags.StringVar(&f.controlSocket, "control-socket", "", "`PATH` of the control socket for swarmctl, on managers (default: control.sock in --state-dir)")
@@ -214,6 +221,11 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 	if err := checkStateDir(f.stateDir); err != nil {
 		return cfg, err
 	}
+	if f.hostname != "" && !validHostname.MatchString(f.hostname) {
+		return cfg, fmt.Errorf("--hostname should be a name such as db-1, of up to 64 letters, digits, dots, hyphens "+
+			"and underscores, not %q", f.hostname)
+	}
+	cfg.Hostname = f.hostname
 	if len(cfg.Hosts) == 0 {
 		cfg.Hosts = hostsOf(getenv, defaultDaemonHost)
 	}

@@ -58,6 +58,7 @@ func TestDaemon_takesSecretsFromFilesAndTheEnvironment(t *testing.T) {
 		"a token in two places":   {"--join", "10.0.0.1", "--token", "t", "--token-file", file},
 		"a file that is missing":  {"--join", "10.0.0.1", "--token-file", file + "x"},
 		"a relative state dir":    {"--state-dir", "skep"},
+		"a slash in the hostname": {"--hostname", "db/1"},
 		"too few ticks":           {"--election-tick", "1"},
 		"no duration":             {"--heartbeat-tick", "1"},
 	} {

@@ -47,6 +47,8 @@ type DaemonConfig struct {
 	apiserver.Config
 	// Engine is the address of the local engine: unix:///path or tcp://host:port.
 	Engine string
+	// Hostname is the node's name in the swarm; empty for the engine's hostname.
+	Hostname string
 	// RunDir holds the secrets of tasks, in memory only, and the socket through which tasks
 	// reach the swarm's API. The engine must see it under the same path.
 	RunDir string
@@ -106,6 +108,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	if err != nil {
 		return err
 	}
+	describer.Hostname = cfg.Hostname
 	if err := describer.CheckVersion(ctx); err != nil {
 		return err
 	}

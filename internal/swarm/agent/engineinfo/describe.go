@@ -27,6 +27,9 @@ import (
 // Describer reads the description of this machine from the local engine. While the engine is down or slow,
 // the last description is used.
 type Describer struct {
+	// Hostname replaces the engine's hostname, unless it is empty. Set it before the first call.
+	Hostname string
+
 	engine *engine.Engine // only sends requests: it is never run
 	// questions asks Run to read /info. Run sends the answer, or nil, to the channel that it receives.
 	questions chan chan<- *engineInfo
@@ -77,6 +80,7 @@ func (d *Describer) read(ctx context.Context) *engineInfo {
 	if d.get(ctx, "/info", &info) != nil {
 		return nil
 	}
+	info.Name = cmp.Or(d.Hostname, info.Name)
 	var plugins []managedPlugin
 	listed := d.get(ctx, "/plugins", &plugins) == nil
 	d.mu.Lock()
@@ -112,7 +116,7 @@ func (d *Describer) Describe(ctx context.Context) (*swarmv1.NodeDescription, err
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.info == nil {
-		return fallbackDescription(), nil
+		return d.fallbackDescription(), nil
 	}
 	return d.info.description(d.plugins), nil
 }
@@ -301,14 +305,14 @@ func distinctGPUs(names []string) []string {
 }
 
 // fallbackDescription returns the description of a machine whose engine has never answered.
-func fallbackDescription() *swarmv1.NodeDescription {
+func (d *Describer) fallbackDescription() *swarmv1.NodeDescription {
 	name, err := os.Hostname()
 	if err != nil {
 		name = "unknown"
 	}
 	architecture := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[runtime.GOARCH]
 	return &swarmv1.NodeDescription{
-		Hostname:  name,
+		Hostname:  cmp.Or(d.Hostname, name),
 		Platform:  &swarmv1.Platform{Architecture: cmp.Or(architecture, runtime.GOARCH), Os: runtime.GOOS},
 		Resources: &swarmv1.Resources{},
 		Engine:    &swarmv1.EngineDescription{Labels: map[string]string{skeplabel.Version: version.Version}},

@@ -82,3 +82,17 @@ func TestAwaitVersion_backsOff(t *testing.T) {
 		}
 	})
 }
+
+func TestDescribe_usesTheConfiguredHostnameWithAndWithoutAnEngine(t *testing.T) {
+	for _, info := range []string{`{"Name":"ip-10-0-0-5"}`, "not JSON"} {
+		synctest.Test(t, func(t *testing.T) {
+			d, _ := slowEngine(t, 0, info)
+			d.Hostname = "db-1"
+			described, _ := d.Describe(t.Context())
+			examined := d.Examine(t.Context())
+			if described.GetHostname() != "db-1" || examined.Hostname != "db-1" {
+				t.Errorf("with %s: got the hostnames %q and %q", info, described.GetHostname(), examined.Hostname)
+			}
+		})
+	}
+}

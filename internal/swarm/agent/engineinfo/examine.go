@@ -21,6 +21,7 @@ type Status struct {
 // Examine asks the engine for its state until ctx is done. A ping decides whether it answers, since /info is slow
 // on a busy machine.
 func (d *Describer) Examine(ctx context.Context) (s Status) {
+	s.Hostname = d.Hostname
 	d.mu.Lock()
 	if d.info != nil {
 		s.Hostname = d.info.Name
