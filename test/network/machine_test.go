@@ -99,6 +99,15 @@ func TestAddress_ofAWorkerChangesAndItsTunnelsFollow(t *testing.T) {
 	move()
 	worker.daemon.Start(t)
 	check()
+
+	// The worker advertises an address that it does not have, and the manager's machine does a NAT router's work.
+	public := netip.MustParseAddr(worker.addr).Next().String()
+	mgr.shell(fmt.Sprintf("iptables -t nat -A OUTPUT -d %s -j DNAT --to %s", public, worker.addr)).ok(t)
+	worker.daemon.Stop(t)
+	worker.daemon.Args = append(worker.daemon.Args, "--advertise-addr", public, "--hostname", "cloud")
+	worker.daemon.Start(t)
+	eventually(t, func() error { return mgr.docker("node", "inspect", "cloud").asError() })
+	check()
 }
 
 func TestPartition_betweenAManagerAndTheLeaderKeepsItsTasks(t *testing.T) {

@@ -190,8 +190,12 @@ func (n *Node) reportMissing(hosts []string) {
 // the node needs a new session to report them.
 func (m *membership) watchAddresses(ctx context.Context, refresh func()) {
 	defer m.node.reportMissing(nil)
-	committed, settled := "", false
+	committed, source, settled := "", "", false
 	for backoff.Sleep(ctx, addressInterval) == nil {
+		if now := m.tunnelSource(); now != source { // behind NAT, it changes without the settings
+			source = now
+			m.node.changed.Notify()
+		}
 		if own := m.ownManager(); own != nil {
 			// The leader takes the address of its own node from the Raft log.
 			host := hostOf(own.Members()[m.identity.Subject().NodeID].GetAddr())

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net"
 	"net/netip"
 	"sync"
 	"time"
@@ -30,7 +31,7 @@ type Networks interface {
 // NetworkMember is this node as a member of the swarm's networks.
 type NetworkMember struct {
 	NodeID string
-	// Address is the tunnel endpoint of this node: an IP address.
+	// Address is the IP address that this node's tunnels send from. Behind NAT, peers send to another one.
 	Address string
 	// Connect connects to a manager. After done(false) the next call tries another one.
 	Connect func(context.Context) (conn *grpc.ClientConn, done func(good bool), err error)
@@ -49,8 +50,11 @@ func (m *membership) followNetworks(ctx context.Context) {
 		}
 	}()
 	for ctx.Err() == nil {
-		address := m.dataPathAddress()
-		unchanged := func() bool { return m.dataPathAddress() == address }
+		address := m.tunnelSource()
+		unchanged := func() bool {
+			now := m.tunnelSource()
+			return now == address || now == "" // the tunnels stay while a link is down
+		}
 		m.node.runWhile(ctx, unchanged, func(ctx context.Context) {
 			m.node.components.Networks.Follow(ctx, NetworkMember{
 				NodeID: m.identity.Subject().NodeID, Address: address, Connect: m.connect, Each: m.eachManager,
@@ -90,11 +94,35 @@ func (m *membership) eachManager(ctx context.Context, do func(*grpc.ClientConn))
 	}
 }
 
-// dataPathAddress returns the IP address where this node's containers are reachable.
+// dataPathAddress returns the IP address to which peers send the packets for this node's containers.
 func (m *membership) dataPathAddress() string {
 	m.node.mu.Lock()
 	defer m.node.mu.Unlock()
 	return cmp.Or(m.settings.DataPath, m.settings.Local)
+}
+
+// tunnelSource returns the IP address that this node's tunnels send from, or "" while it is unknown.
+func (m *membership) tunnelSource() string {
+	return m.currentSettings().tunnelSource(m.remotes.List(), localAddressFor)
+}
+
+// tunnelSource returns the data path address, unless that never was on an interface. It is then a NAT router's, and
+// the kernel refuses to send from it. sourceFor returns the local address of the route to a host:port, or "".
+func (s *settings) tunnelSource(managers []*swarmv1.Peer, sourceFor func(string) string) string {
+	announced := cmp.Or(s.DataPath, s.Local)
+	if announced == "" || s.Interfaces[announced] != "" {
+		return announced
+	}
+	if listen := hostOf(s.Listen); announced == s.Local && !isUnspecified(listen) {
+		return listen // the router forwards the advertised address to this one
+	}
+	source := sourceFor(net.JoinHostPort(announced, DefaultPort))
+	for _, p := range managers { // for a machine without a default route
+		if _, err := netip.ParseAddrPort(p.GetAddr()); err == nil && source == "" { // a name could take long to resolve
+			source = sourceFor(p.GetAddr())
+		}
+	}
+	return source
 }
 
 // machineSubnets returns the subnets that this machine uses, or none if they are unknown.

@@ -30,6 +30,8 @@ type diagnosis struct {
 	hostsUp map[host]bool
 	// byManagers has the problems of nodes that managers have posted.
 	byManagers map[topic]bool
+	// hidden is the result of hiddenNodes.
+	hidden map[string]bool
 }
 
 type host struct{ name, address string }
@@ -57,6 +59,7 @@ func Diagnose(facts Facts) Report {
 		d.checkQuorum()
 	}
 	d.addManagersFindings()
+	d.hidden = d.hiddenNodes()
 	named := map[string]bool{}
 	for _, f := range d.report.Findings {
 		named[f.Node] = true

@@ -24,6 +24,7 @@ const (
 
 func (d *diagnosis) checkMember(m Member) {
 	d.checkPresence(m)
+	d.checkNAT(m)
 	if m.Facts == nil {
 		d.checkDescription(m)
 		return
@@ -226,6 +227,9 @@ func (d *diagnosis) checkPaths(m Member) {
 			"Run skep net doctor there, and read the log of its skep.")
 	}
 	for _, p := range survey.Paths {
+		if isDeadTunnel(p) && (d.hidden[m.ID] || d.hidden[p.PeerID]) {
+			continue // checkNAT names the cause
+		}
 		if peer := d.byID[p.PeerID]; peer != nil {
 			if peer.Down && peer.Facts == nil {
 				continue // one finding about that node is enough

@@ -80,6 +80,8 @@ type Member struct {
 	Down, Drained         bool
 	DiskNearlyFull        bool
 	PortConflicts         []extension.PortConflict
+	// BehindNAT is the node's tunnel address if that is a local one, while Address is a NAT router's.
+	BehindNAT string
 
 	// Facts is nil unless Outcome is Answered.
 	Facts   *NodeFacts

@@ -88,6 +88,7 @@ func memberOf(n *swarmv1.Node) Member {
 		Down:           n.GetStatus().GetState() == swarmv1.NodeStatus_DOWN,
 		Drained:        n.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN,
 		DiskNearlyFull: extension.DiskOf(n.GetDescription()) != extension.DiskOK,
+		BehindNAT:      addressBehindNAT(n),
 		PortConflicts:  extension.PortConflictsOf(n.GetDescription()),
 	}
 }

@@ -90,7 +90,8 @@ func (p Path) Finding(from string) (finding.Finding, bool) {
 	peer, port := cmp.Or(p.Peer, p.Address), p.PortName()
 	f := finding.Finding{Check: finding.Path, Node: from, Peer: peer}
 	from = cmp.Or(from, "this node")
-	open := fmt.Sprintf("Allow %s between both machines, in their firewalls and in those of the network.", port)
+	open := fmt.Sprintf("Allow %s between both machines, in their firewalls and in those of the network. "+
+		"Behind NAT, skep needs the machine's public address as --advertise-addr.", port)
 	switch state := p.State(); {
 	case state == Dead && p.Refused:
 		f.Cause = fmt.Sprintf("The manager %s refuses connections from %s at %s, port %s.", peer, from, p.Address, port)
