@@ -95,6 +95,7 @@ func (w *workload) service() *Service {
 	w.addReferences()
 	w.addRunOptions()
 	w.addSchedule()
+	w.noteZone()
 	w.addExposedPorts()
 	w.spec.EndpointSpec = &swarm.EndpointSpec{Mode: swarm.ResolutionMode(strings.ToLower(d.EndpointMode)), Ports: w.ports()}
 	if !IsJob(w.spec) {

@@ -19,6 +19,8 @@ type JobSchedule struct {
 	Replace bool
 	// CatchUp is set if a run for which there was no leader begins when there is one again.
 	CatchUp bool
+	// NamesZone is false if the schedule is in UTC only by default.
+	NamesZone bool
 
 	calendar *calendar     // nil for @every
 	every    time.Duration // whole seconds, at least minInterval
@@ -60,6 +62,7 @@ func parseSchedule(text string) (*JobSchedule, error) {
 			return nil, fmt.Errorf("unknown option %s: they are %s", word, options)
 		}
 	}
+	s.NamesZone = zone != ""
 	location, err := time.LoadLocation(zone)
 	if err != nil || zone == "Local" {
 		return nil, fmt.Errorf("unknown time zone %q: use a name such as Europe/Berlin", zone)
@@ -96,6 +99,14 @@ func (s *JobSchedule) setTimes(fields []string, zone *time.Location, days string
 // ScheduleOf returns the schedule of a job, or nil if it has none.
 func ScheduleOf(spec *swarmv1.ServiceSpec) *JobSchedule {
 	return valueOf(spec.GetAnnotations(), Schedule, parseSchedule)
+}
+
+// Zone returns the time zone of the schedule. It is nil for @every, and for a nil schedule.
+func (s *JobSchedule) Zone() *time.Location {
+	if s == nil || s.calendar == nil {
+		return nil
+	}
+	return s.calendar.zone
 }
 
 func checkSchedule(s *JobSchedule, spec *swarmv1.ServiceSpec) error {
