@@ -48,6 +48,7 @@ type stackClient struct {
 	// stack is empty outside of a project, and if projectErr says why its name is unknown.
 	stack      string
 	projectErr error
+	profiles   map[string]string // see composefile.Outline
 	services   []swarm.Service
 }
 
@@ -69,7 +70,8 @@ func (f *stackFlags) connect(cmd *cobra.Command) (*stackClient, error) {
 	}
 	c := &stackClient{extensionClient: api, stack: f.stack, services: list.Items}
 	if c.stack == "" {
-		c.stack, c.projectErr = composefile.Name(os.Environ())
+		project, err := composefile.ReadOutline(ctx, os.Environ())
+		c.stack, c.profiles, c.projectErr = project.Name, project.Profiles, err
 	}
 	if errors.Is(c.projectErr, composefile.ErrNoProject) {
 		c.stack, c.projectErr = os.Getenv("COMPOSE_PROJECT_NAME"), nil
@@ -104,6 +106,10 @@ func (c *stackClient) service(name string) (swarm.Service, error) {
 	for _, full := range []string{stack.ServiceName(c.stack, name), name} {
 		if i := slices.IndexFunc(c.services, func(s swarm.Service) bool { return s.Spec.Name == full }); i >= 0 {
 			return c.services[i], nil
+		}
+		if profile := c.profiles[name]; profile != "" {
+			return swarm.Service{}, fmt.Errorf("service %s has the profile %s, and is not deployed at %s: run skep deploy "+
+				"--profile %[2]s first; with scale: 0 in the file, it runs only for skep run", name, profile, c.endpoint)
 		}
 	}
 	return swarm.Service{}, fmt.Errorf("there is no service %s at %s%s", name, c.endpoint, choices(c.serviceNames()))

@@ -2,10 +2,13 @@ package cli
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/skep/skep/internal/deploy/composefile"
+	"github.com/skep/skep/internal/deploy/composefile/composetest"
 	"github.com/skep/skep/internal/deploy/stack"
 )
 
@@ -27,4 +30,23 @@ func TestService_neverTakesAShortNameForAnotherService(t *testing.T) {
 	want("blog_db", "blog_db")
 	c.projectErr = nil
 	want("db", "db")
+}
+
+func TestService_namesTheProfileOfAServiceThatIsNotDeployed(t *testing.T) {
+	t.Chdir(composetest.Write(t, map[string]string{
+		"compose.yaml": "include: [tools.yaml]", "tools.yaml": "services: {console: {image: a, profiles: [tools]}}",
+	}))
+	project, err := composefile.ReadOutline(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &stackClient{extensionClient: &extensionClient{}, stack: "shop", profiles: project.Profiles, services: []swarm.Service{{}}}
+	c.services[0].Spec.Name = "console" // of no stack
+	if _, err := c.service("console"); err == nil || !strings.Contains(err.Error(), "skep deploy --profile tools") {
+		t.Errorf("got %v", err)
+	}
+	c.services[0].Spec.Name = "shop_console"
+	if _, err := c.service("console"); err != nil {
+		t.Error(err)
+	}
 }

@@ -56,11 +56,13 @@ func notUploadedError(source string) error {
 	return fmt.Errorf("%s: %w in the form; choose a folder that has it", source, fs.ErrNotExist)
 }
 
-// charge counts bytes that are read or expanded. It fails when a pasted project has used too many.
+// maxCharged limits the files with variables of a project, and all files of a pasted one, in bytes.
+const maxCharged = 4 * MaxFolderSize
+
+// charge counts bytes that are read or expanded. It fails when the project has used too many.
 func (p *Project) charge(size int) error {
-	const limit = 4 * MaxFolderSize
-	if p.used += int64(size); p.IsPasted && p.used > limit {
-		return fmt.Errorf("the files and variables have more than %d MiB when each use is counted", limit>>20)
+	if p.used += int64(size); p.used > maxCharged {
+		return fmt.Errorf("the files and variables have more than %d MiB when each use is counted", maxCharged>>20)
 	}
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing/fstest"
 
@@ -39,6 +38,8 @@ type Project struct {
 	Unset []string
 	// IsRenamed is set if [Options] has another name than the project would have without it.
 	IsRenamed bool
+	// defaultName is the name of a project on a disk, unless the user gives one.
+	defaultName string
 	// model has the merged files, with paths as they were written.
 	model     map[string]any
 	documents []document
@@ -46,33 +47,52 @@ type Project struct {
 	used      int64        // see charge
 }
 
-// Load reads a project. Its error names all refused keys.
+// Load reads a project. Its error names all refused keys. It is for commands that exit when ctx ends: see interruptible.
 func Load(ctx context.Context, o Options) (*Project, error) {
+	return interruptible(ctx, func() (*Project, error) { return load(ctx, o) })
+}
+
+// interruptible returns the result of read, or an error as soon as ctx ends. Neither compose-go nor the read of a pipe
+// can be stopped, so read then goes on until it is done or the process exits. It must change nothing.
+func interruptible[T any](ctx context.Context, read func() (T, error)) (none T, _ error) {
+	var result T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		defer func() {
+			if cause := recover(); cause != nil { // compose-go asserts the types of some values before it has validated them
+				err = fmt.Errorf("a Compose file has a value of the wrong type (%v)", cause)
+			}
+			done <- err
+		}()
+		result, err = read()
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-ctx.Done():
+		return none, fmt.Errorf("read the Compose files: %w", context.Cause(ctx))
+	}
+}
+
+func load(ctx context.Context, o Options) (*Project, error) {
 	p := &Project{}
 	found, err := p.discover(o)
 	if err != nil {
 		return nil, err
 	}
-	dir, err := found.GetWorkingDir()
+	details, err := p.scan(found, o.Name, o.Stdin)
 	if err != nil {
 		return nil, err
-	}
-	details := types.ConfigDetails{WorkingDir: dir, Environment: found.Environment}
-	for _, path := range found.ConfigPaths {
-		content, err := p.scan(path, dir, o.Stdin)
-		if err != nil {
-			return nil, err
-		}
-		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: path, Content: content})
 	}
 	profiles := o.Profiles
 	if len(profiles) == 0 {
 		profiles = strings.Split(strings.ReplaceAll(found.Environment[consts.ComposeProfiles], " ", ""), ",")
 	}
-	p.IsRenamed = o.Name != "" && o.Name != p.ownName(found.Environment, filepath.Base(dir))
+	p.IsRenamed = o.Name != "" && o.Name != p.defaultName
 	common := func(l *loader.Options) {
 		name := cmp.Or(o.Name, found.Environment[consts.ComposeProjectName])
-		l.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(dir))), name != "")
+		l.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(details.WorkingDir))), name != "")
 		l.Profiles = profiles
 		l.SkipResolveEnvironment, l.SkipResolveLabels = true, true
 	}
@@ -94,26 +114,35 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 // ErrNoProject says that there is no Compose file to read.
 var ErrNoProject = errors.New("there is no compose.yaml in this directory or above it: name a file with -f")
 
-// Name returns the name of the project in the current directory. Unlike [Load], it needs none of the variables and
-// files that the services use.
-func Name(environ []string) (string, error) {
-	p := &Project{}
-	found, err := p.discover(Options{Environ: environ})
-	if err != nil {
-		return "", err
-	}
-	dir, err := found.GetWorkingDir()
-	if err != nil {
-		return "", err
-	}
-	for _, path := range found.ConfigPaths {
-		if _, err := p.scan(path, dir, strings.NewReader("")); err != nil {
-			return "", err
+// Outline is what commands other than a deploy need to know of a project.
+type Outline struct {
+	Name string
+	// Profiles has one profile of each service or job that has any, as it is written.
+	Profiles map[string]string
+}
+
+// ReadOutline reads the project in the current directory. Unlike [Load], it needs none of the variables and files that
+// the services use.
+func ReadOutline(ctx context.Context, environ []string) (Outline, error) {
+	return interruptible(ctx, func() (Outline, error) {
+		p := &Project{}
+		found, err := p.discover(Options{Environ: environ})
+		if err != nil {
+			return Outline{}, err
 		}
-	}
-	isIncluded := func(d document) bool { return !slices.Contains(found.ConfigPaths, d.path) }
-	p.documents = slices.DeleteFunc(p.documents, isIncluded)
-	return p.ownName(found.Environment, filepath.Base(dir)), nil
+		if _, err := p.scan(found, "", strings.NewReader("")); err != nil {
+			return Outline{}, err
+		}
+		outline := Outline{Name: p.defaultName, Profiles: map[string]string{}}
+		for _, d := range p.documents {
+			for name, service := range servicesOf(d.tree) {
+				if profiles := asList(service["profiles"]); len(profiles) > 0 {
+					outline.Profiles[name] = pathOf(profiles[0], "")
+				}
+			}
+		}
+		return outline, nil
+	})
 }
 
 // discover finds the files and the variables of a project.

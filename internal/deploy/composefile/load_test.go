@@ -196,6 +196,7 @@ func FuzzLoad(f *testing.F) {
 	f.Add("services: {a: {image: b, ports: ['80:80'], volumes: [./a:/b], env_file: [{path: c}]}}")
 	f.Add("x-a: &a {image: b}\nservices: {a: *a, b: !reset null}\n---\ninclude: [{path: [a]}]")
 	f.Add("services: [1]\ninclude: 2")
+	f.Add("name: ${A:-$B}\nservices: {a: {extends: {file: compose.yaml, service: b}}, b: {image: a, pre_start: [{}], ports: [1-9]}}")
 	f.Fuzz(func(t *testing.T, text string) {
 		if p, err := composetest.Load(t, files{"compose.yaml": text}); err == nil && p.Name != "shop" {
 			t.Errorf("the stack is named %q", p.Name)
@@ -207,13 +208,13 @@ func TestLoad_namesAMisspelledKey(t *testing.T) {
 	wantError(t, files{"compose.yaml": "services: {web: {image: a, environ: [A=1]}}"}, "environ is no key")
 }
 
-func TestName_needsNothingThatServicesUse(t *testing.T) {
+func TestReadOutline_needsNothingThatServicesUse(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "My Shop")
 	if err := os.MkdirAll(filepath.Join(dir, "src"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	t.Chdir(filepath.Join(dir, "src"))
-	if _, err := composefile.Name(nil); !errors.Is(err, composefile.ErrNoProject) {
+	if _, err := composefile.ReadOutline(t.Context(), nil); !errors.Is(err, composefile.ErrNoProject) {
 		t.Errorf("without a file: got %v", err)
 	}
 	const services = "include: [other.yaml]\nservices: {web: {image: '${IMAGE:?}', env_file: missing}}\n"
@@ -226,7 +227,7 @@ func TestName_needsNothingThatServicesUse(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, step.file), []byte(step.content), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := composefile.Name(nil); got != step.want || err != nil {
+		if got, err := composefile.ReadOutline(t.Context(), nil); got.Name != step.want || err != nil {
 			t.Errorf("with %s: got %q, %v; want %q", step.file, got, err, step.want)
 		}
 	}

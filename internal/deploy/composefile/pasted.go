@@ -128,7 +128,7 @@ func (p *Project) ownName(variables types.Mapping, directory string) string {
 	for _, d := range p.documents {
 		inFile = cmp.Or(pathOf(asMap(d.tree)["name"], ""), inFile)
 	}
-	inFile, _ = substitute(inFile, variables.Resolve) // the loader reports the error
+	inFile = (&meter{variables: variables}).expand(inFile)
 	return cmp.Or(variables[consts.ComposeProjectName], loader.NormalizeProjectName(cmp.Or(inFile, directory)))
 }
 

@@ -19,10 +19,7 @@ const (
 	maxPastedDocuments = 20
 	maxPastedServices  = 200
 	maxPastedPorts     = 5000
-	maxExpandedSize    = 16 << 20 // bytes
-	// valueSize is what each key and value adds to the size, apart from its text.
-	valueSize   = 32
-	maxRefusals = 50
+	maxRefusals        = 50
 )
 
 // The keys that a pasted file may have, apart from extensions. A new key of Compose is refused until it is here.
@@ -51,7 +48,7 @@ func whyNotPasted(key string) string {
 
 // parsePasted records the documents of a project, and checks their keys and limits.
 func (p *Project) parsePasted(pasted Pasted, variables types.Mapping) (err error) {
-	c := &pastedCheck{project: p, variables: variables, values: MaxValues}
+	c := &pastedCheck{project: p, meter: meter{variables: variables}, values: MaxValues}
 	if strings.TrimSpace(pasted.Compose) == "" && len(pasted.Folder.Files) > 0 {
 		err = c.parseFolder()
 	} else {
@@ -82,8 +79,8 @@ func (c *pastedCheck) parse(d document, text string) error {
 		} else if err != nil {
 			return errors.Join(err, pastingMistake(text))
 		}
-		if !fits(root, &c.values) {
-			return fmt.Errorf("the file has more than %d keys and values when its aliases are expanded", MaxValues)
+		if err := checkNodes(root, &c.values, 0); err != nil {
+			return err
 		}
 		tree, err := decodePasted(root)
 		switch {
@@ -173,12 +170,12 @@ func withStringKeys(tree any) (_ any, err error) {
 
 // pastedCheck collects the refused keys of a pasted file, and measures it. Compose expands no variables in keys.
 type pastedCheck struct {
-	project                        *Project
-	variables                      types.Mapping
-	refusals                       []error
-	size, services, extends, ports int
-	values                         int      // that the files may still have
-	files                          []string // that were parsed
+	project *Project
+	meter
+	refusals                 []error
+	services, extends, ports int
+	values                   int      // that the files may still have
+	files                    []string // that were parsed
 }
 
 func (c *pastedCheck) result() error {
@@ -256,32 +253,6 @@ func (c *pastedCheck) allow(object map[string]any, allowed string, path ...strin
 func (c *pastedCheck) refuse(reason string, path []string) {
 	if len(c.refusals) < maxRefusals {
 		c.refusals = append(c.refusals, c.project.Refusal(reason, path...))
-	}
-}
-
-// measure adds the size that a tree has with its variables. It stops at the limit.
-func (c *pastedCheck) measure(tree any) {
-	if c.size += valueSize; c.size > maxExpandedSize {
-		return
-	}
-	switch value := tree.(type) {
-	case map[string]any:
-		for key, below := range value {
-			c.size += len(key) + len(c.variables[key]) // environment takes variables by their names
-			c.measure(below)
-		}
-	case []any:
-		for _, entry := range value {
-			c.measure(entry)
-		}
-	case string:
-		c.size += len(value) + len(c.variables[value])
-		_, _ = substitute(value, func(name string) (string, bool) {
-			if c.size += len(c.variables[name]); c.size > maxExpandedSize {
-				return "", true
-			}
-			return c.variables.Resolve(name)
-		})
 	}
 }
 

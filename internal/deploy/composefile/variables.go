@@ -1,12 +1,11 @@
 package composefile
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
-	"path/filepath"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -36,6 +35,9 @@ func (p *Project) readDotEnv(o *cli.ProjectOptions) error {
 // resolveFiles adds what env_file and label_file have to a container. compose-go would read them only from the disk,
 // only in UTF-8, and not for jobs.
 func (p *Project) resolveFiles(c *types.ContainerSpec, key ...string) error {
+	if p.charge(0) != nil {
+		return nil // an earlier container has reported it
+	}
 	variables, labels := c.Environment.Resolve(p.Environment.Resolve).ToMapping(), types.Mapping{}
 	known := p.Environment.Clone().Merge(variables)
 	for _, file := range c.EnvFiles {
@@ -72,6 +74,9 @@ func (p *Project) readVariables(path, format string, into, known types.Mapping) 
 	case isMisread(text):
 		return misreadError(path)
 	}
+	if err := p.charge(len(text) + rereadSize(text) + valueSize*strings.Count(text, "=")); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
 	lookup := func(name string) (string, bool) {
 		value, ok := known[name]
 		if !ok {
@@ -83,7 +88,11 @@ func (p *Project) readVariables(path, format string, into, known types.Mapping) 
 		return value, ok
 	}
 	text += "\n" // compose-go misreads a name without a value at the very end
-	return errors.Join(dotenv.ParseWithFormat(strings.NewReader(text), path, into, lookup, format), p.charge(0))
+	err = dotenv.ParseWithFormat(strings.NewReader(text), path, into, lookup, format)
+	if excess := p.charge(0); excess != nil {
+		return fmt.Errorf("%s: %w", path, excess)
+	}
+	return err
 }
 
 func isMisread(text string) bool {
@@ -94,22 +103,21 @@ func misreadError(path string) error {
 	return fmt.Errorf("%s is saved as UTF-16, or has lines that end with CR alone: save it as UTF-8, with LF", path)
 }
 
-// checkIncludedVariables checks the files with the variables of a document's includes, which compose-go reads itself.
-func checkIncludedVariables(tree any, dir string) error {
-	for _, entry := range asList(asMap(tree)["include"]) {
-		files := asList(asMap(entry)["env_file"])
-		if paths := includedPaths(entry); len(files) == 0 && len(paths) > 0 {
-			own := cmp.Or(pathOf(asMap(entry), "project_directory"), filepath.Dir(paths[0]))
-			files = []any{filepath.Join(own, ".env")}
+// readIncludedVariables returns the variables of an include, after checking the files that compose-go reads for it.
+func (p *Project) readIncludedVariables(paths []string, outer types.Mapping) (types.Mapping, error) {
+	own := types.Mapping{}
+	for _, path := range paths {
+		if info, err := os.Stat(path); err != nil || info.IsDir() {
+			continue // the loader reports it, if the file is needed
 		}
-		for _, file := range files {
-			path := absolute(dir, pathOf(file, ""))
-			if content, _ := readFile(path); isMisread(string(content)) { // the loader reports the error
-				return misreadError(path)
-			}
+		if content, _ := readFile(path); isMisread(string(content)) { // readVariables reports the error
+			return nil, misreadError(path)
+		}
+		if err := p.readVariables(path, "", own, outer); err != nil {
+			return nil, err
 		}
 	}
-	return nil
+	return outer.Clone().Merge(own), nil
 }
 
 // eachContainer lets change edit all services, jobs and entries of pre_start. It gets their section and name.
