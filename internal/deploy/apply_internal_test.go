@@ -34,11 +34,12 @@ func deploymentAt(t *testing.T, handler http.HandlerFunc) *Deployment {
 func TestRenewLogins_updatesTheServicesThatAnUpdateLeavesAsTheyAre(t *testing.T) {
 	services := map[string]*swarm.Service{}
 	steps := []*step{{Service: &plan.Service{Name: "new"}}}
-	for _, name := range []string{"web", "public", "paused", "migrate", "backup"} {
+	for _, name := range []string{"web", "public", "paused", "migrate", "backup", "moved"} {
 		s := &swarm.Service{ID: name}
 		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: name}
-		services[name], steps = s, append(steps, &step{Service: &plan.Service{Name: name, Old: s}})
+		services[name], steps = s, append(steps, &step{Service: &plan.Service{Name: name, Old: s, Spec: s.Spec}})
 	}
+	services["moved"].Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "other.example/moved"}
 	services["paused"].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 	services["migrate"].Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
 	services["backup"].Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
@@ -78,7 +79,7 @@ func TestRenewLogins_skipsAKeptServiceOfAnAdminWithAWarning(t *testing.T) {
 	for action, skips := range map[plan.Action]bool{plan.Keep: true, plan.Update: false} {
 		var out strings.Builder
 		d.cfg.Progress = &out
-		err := d.renewLogins(t.Context(), []*step{{Service: &plan.Service{Name: "agent", Action: action, Old: s}}})
+		err := d.renewLogins(t.Context(), []*step{{Service: &plan.Service{Name: "agent", Action: action, Old: s, Spec: s.Spec}}})
 		if (err == nil) != skips || strings.Contains(out.String(), "agent: warning") != skips {
 			t.Errorf("%v: got %v and the output %q", action, err, &out)
 		}

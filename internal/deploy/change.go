@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -56,7 +57,7 @@ func (d *Deployment) update(ctx context.Context, s *step) (progress.Change, erro
 // next pull, and the others for a rollback. A kept service may be one that only an admin can change.
 func (d *Deployment) renewLogins(ctx context.Context, steps []*step) error {
 	for _, s := range steps {
-		if s.Old == nil || s.Old.Spec.TaskTemplate.ContainerSpec == nil {
+		if !keepsRegistry(s.Service) {
 			continue
 		}
 		login, err := d.login(ctx, s.Old.Spec.TaskTemplate.ContainerSpec.Image)
@@ -75,6 +76,16 @@ func (d *Deployment) renewLogins(ctx context.Context, steps []*step) error {
 		}
 	}
 	return nil
+}
+
+// keepsRegistry reports whether the deployed image of a service is from the same registry as the planned one. A deployer
+// can choose the deployed image, and must not get an admin's login to another registry that way.
+func keepsRegistry(s *plan.Service) bool {
+	if s.Old == nil {
+		return false
+	}
+	old, planned := s.Old.Spec.TaskTemplate.ContainerSpec, s.Spec.TaskTemplate.ContainerSpec
+	return old != nil && planned != nil && registryauth.Host(old.Image) == registryauth.Host(planned.Image)
 }
 
 // isResumedByUpdate reports whether an update without changes would resume a paused update, or could run a job again.
