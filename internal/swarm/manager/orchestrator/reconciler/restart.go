@@ -5,6 +5,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -15,6 +16,8 @@ const (
 	// minBackoff is the least restart delay after two early ends in a row. It doubles with each further
 	// early end, up to defaultRestartDelay, so that a broken service does not keep the managers busy.
 	minBackoff = 200 * time.Millisecond
+	// maxScheduledBackoff limits the growth of the delay between the attempts of a scheduled job.
+	maxScheduledBackoff = time.Hour
 	// stopTimeoutMargin is added to a task's stop grace period; see stopTimeout.
 	stopTimeoutMargin = time.Minute
 )
@@ -109,10 +112,24 @@ func (p *planner) needsRestartDelay(t *swarmv1.Task) bool {
 
 // restartDelay returns the time between the end of t and the start of its replacement.
 func (p *planner) restartDelay(t *swarmv1.Task) time.Duration {
-	if !p.endedEarly(t) {
-		return p.backoff(0)
+	var earlyEnds uint64
+	if p.endedEarly(t) {
+		earlyEnds = extension.NotesOf(t).EarlyEnds
 	}
-	return p.backoff(extension.NotesOf(t).EarlyEnds)
+	return max(p.backoff(earlyEnds), p.scheduledBackoff(t))
+}
+
+// scheduledBackoff returns the delay after a failed attempt of a scheduled job. It doubles with each attempt of a run.
+// A run that keeps failing takes the place of the next runs, so the delay ends when the next one is due. The result is
+// zero for other services, and for a job that was changed after the attempt.
+func (p *planner) scheduledBackoff(t *swarmv1.Task) time.Duration {
+	times := skeplabel.ScheduleOf(p.Service.GetSpec())
+	if times == nil || !tasks.UpToDate(p.Service, t) {
+		return 0
+	}
+	end := stateSince(t)
+	first := min(max(p.backoff(0), minBackoff), maxScheduledBackoff)
+	return min(first<<min(extension.NotesOf(t).Restarts, 16), maxScheduledBackoff, times.Next(end, end).Sub(end))
 }
 
 // backoff returns the delay of the restart policy, or a longer one after consecutive early ends.

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -258,4 +259,37 @@ func TestSchedule_onEachNode(t *testing.T) {
 	w.pass(time.Hour)
 	w.work()
 	w.expectJob(2, 1)
+}
+
+// failFor fails each attempt of a job as soon as it runs, and returns their number.
+func (w *swarm) failFor(d time.Duration) (attempts int) {
+	for end := w.now.Add(d); w.now.Before(end); w.pass(time.Second) {
+		if w.work(); w.count(swarmv1.TaskState_RUNNING) > 0 {
+			w.report(w.of(0), swarmv1.TaskState_FAILED)
+			w.settle()
+			attempts++
+		}
+	}
+	return attempts
+}
+
+func TestSchedule_aFailingRunBacksOffUpToAnHourOrItsNextTime(t *testing.T) {
+	for schedule, perHour := range map[string]int{"0 3 * * *": 1, "*/10 3-23 * * *": 6} {
+		w := newScheduled(t, schedule)
+		w.pass(3 * time.Hour)
+		if got := w.failFor(2 * time.Minute); got != 5 {
+			t.Errorf("%s: %d attempts in two minutes, want 5", schedule, got)
+		}
+		w.failFor(2 * time.Hour)
+		if got := w.failFor(time.Hour); got != perHour {
+			t.Errorf("%s: %d attempts in the third hour, want %d", schedule, got, perHour)
+		}
+		corrected := proto.CloneOf(w.service) // the run stays the same
+		newImage(corrected.GetSpec())
+		corrected.SpecVersion = &swarmv1.Version{Index: w.service.GetSpecVersion().GetIndex() + 1}
+		w.service = corrected
+		if w.failFor(10*time.Second) == 0 {
+			t.Errorf("%s: a correction waits for the backoff:\n%s", schedule, w)
+		}
+	}
 }
