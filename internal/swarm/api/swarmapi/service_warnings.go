@@ -79,6 +79,7 @@ func dataWarnings(old, s *swarmv1.Service) []string {
 		case volume != "":
 			all = append(all, fmt.Sprintf("start-first does not apply to this service: its old task is stopped first, "+
 				"so that two tasks never write to the volume %s", volume))
+		case skeplabel.SharesData(s.GetSpec().GetAnnotations()):
 		case bind != "" && (localvolume.HasOneReplica(s) || s.GetSpec().GetGlobal() != nil):
 			all = append(all, fmt.Sprintf("with start-first, the old and the new task can write to the bind mount %s "+
 				"at the same time; if that is unsafe, use stop-first, a read-only mount or a named volume", bind))

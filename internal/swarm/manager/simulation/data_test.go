@@ -52,7 +52,7 @@ type assignment struct {
 // promise is an assignment's part for one volume.
 type promise struct {
 	bound    bool // the task must run at the home
-	sole     bool // no other replica writes to the volume
+	sole     bool // no other task of the service writes to the volume
 	hasToken bool // the managers knew the token
 	perNode  bool // the volume had several copies and no writer
 	epoch    int  // of the home
@@ -111,7 +111,7 @@ func (s *storage) onAssigned(view *store.View, t *swarmv1.Task) {
 	for _, m := range mountsOf(t) {
 		r := volumes.Get(view, m.volume)
 		a.promises[m.volume] = promise{
-			bound: belongsAtHome(spec, t, m) && !mayLeave(spec), sole: isSoleWriter(spec, m),
+			bound: belongsAtHome(spec, t, m) && !mayLeave(spec), sole: isSoleWriter(spec, m) && !isShared(spec, m),
 			hasToken: r != nil && r.Token != "", perNode: r != nil && r.PerNode, epoch: s.home(m.volume).epoch,
 		}
 	}
@@ -188,7 +188,7 @@ func (s *storage) checkAloneOnNode(node string, t *swarmv1.Task, volume string) 
 		isGlobal := other.GetSlot() == 0 && other.GetJobIteration() == nil
 		return isGlobal && other.GetServiceAnnotations().GetName() == t.GetServiceAnnotations().GetName()
 	}
-	if !isOfService(t) {
+	if !isOfService(t) || skeplabel.SharesData(t.GetServiceAnnotations()) {
 		return
 	}
 	s.counts["starts of global writers"]++
@@ -207,6 +207,11 @@ func isSoleWriter(s *swarmv1.ServiceSpec, m mount) bool {
 	}
 	scales := s.GetAnnotations().GetLabels()[skeplabel.Autoscale] != ""
 	return m.writes && (m.perSlot || (one && !scales))
+}
+
+// isShared reports whether a service allows its old and its new task to write to a volume together.
+func isShared(s *swarmv1.ServiceSpec, m mount) bool {
+	return skeplabel.SharesData(s.GetAnnotations()) && !m.perSlot
 }
 
 func mayLeave(s *swarmv1.ServiceSpec) bool {

@@ -99,7 +99,7 @@
 //     an adopted copy while a container that is no task writes to it.
 //  5. A prune deletes no volume that a service names.
 //
-// Two tasks of a sole writer never write to one copy at a time.
+// Two tasks of a sole writer never write to one copy at a time, unless it has the label skep.shared-data.
 //
 // When a move ends, one copy is current, and it has every write. A move replaces only data that the moved
 // copy includes, unless the user has allowed more.

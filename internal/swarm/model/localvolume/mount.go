@@ -10,6 +10,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/servicename"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/template"
 )
@@ -170,14 +171,23 @@ func OwnVolume(s *swarmv1.Service) string {
 
 // UnsharedVolume returns a volume that two tasks of one slot must never write to at the same time, or "". That is an
 // OwnVolume, an anonymous one, or a node's copy of the volume of a global service.
+//
+// The label skep.shared-data says that several tasks may write to the volumes that all replicas mount. It says nothing
+// about a volume that each replica has for itself: an anonymous one, or one with the slot in its name.
 func UnsharedVolume(s *swarmv1.Service) string {
 	for _, v := range s.GetAnonymousVolumes() {
 		if KeepsAnonymous(s) && !IsCovered(s.GetSpec().GetTask(), v.GetTarget()) {
 			return v.GetName()
 		}
 	}
-	if !isGlobal(s) {
-		return OwnVolume(s)
+	shares := skeplabel.SharesData(s.GetSpec().GetAnnotations())
+	for _, m := range MountsOfSlot(s, FirstSlot(s)) {
+		if m.SoleWriter() && (m.PerSlot || !shares) {
+			return m.Name
+		}
+	}
+	if !isGlobal(s) || shares {
+		return ""
 	}
 	for _, m := range s.GetSpec().GetTask().GetContainer().GetMounts() {
 		isPerTask := strings.Contains(m.GetSource(), ".Task.ID") || strings.Contains(m.GetSource(), ".Task.Name")
@@ -186,6 +196,15 @@ func UnsharedVolume(s *swarmv1.Service) string {
 		}
 	}
 	return ""
+}
+
+// StopFirstVolume returns a volume because of which a task of old must stop before one of s starts in its slot, whatever
+// order s asks for. It returns "" if there is none.
+func StopFirstVolume(old, s *swarmv1.Service) string {
+	if skeplabel.SharesData(old.GetSpec().GetAnnotations()) {
+		return UnsharedVolume(s)
+	}
+	return cmp.Or(UnsharedVolume(s), NewlyShared(old, s))
 }
 
 // NewlyShared returns a volume that one replica of old wrote to alone and several replicas of s write to, or "".
@@ -226,7 +245,10 @@ func StartsFirst(s *swarmv1.Service) bool {
 // writes to data that has a home, or its hostname, environment or mounts depend on the slot.
 func SlotsHaveIdentity(s *swarmv1.Service) bool {
 	c := s.GetSpec().GetTask().GetContainer()
-	texts := append([]string{c.GetHostname()}, c.GetEnv()...)
+	texts := slices.Clone(c.GetEnv())
+	if c.GetHostname() != servicename.ReplicaHostname(s.GetSpec().GetAnnotations().GetName()) { // the user has chosen it
+		texts = append(texts, c.GetHostname())
+	}
 	for _, m := range c.GetMounts() {
 		texts = append(texts, m.GetSource())
 	}

@@ -121,7 +121,8 @@ var table = []Label{
 			"It implies `skep.volume-policy=wait`",
 		checkBy(parseStandby, checkStandby)},
 	{SharedData, OnService, "`true`, `false`",
-		"all replicas run at [the home of their data](../applications/volumes.md#the-five-rules), not only the first",
+		"all replicas run at [the home of their data](../applications/volumes.md#the-five-rules), not only the first. " +
+			"With `start-first`, [an old and a new task write to it together](../applications/updates.md#services-with-data)",
 		checkBy(oneOf("true", "false"), nil)},
 	{Compose, OnService, "`true`, `false`",
 		"as with Compose, anonymous volumes keep their data, and a task is not stopped for failed health checks " +

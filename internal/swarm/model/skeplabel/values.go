@@ -112,7 +112,7 @@ func checkStandby(_ time.Duration, service *swarmv1.ServiceSpec) error {
 	return nil
 }
 
-// SharesData reports whether all replicas of a service use the data of the first one.
+// SharesData reports whether all replicas of a service use the data of the first one, and may write to it at once.
 func SharesData(service *swarmv1.Annotations) bool { return service.GetLabels()[SharedData] == "true" }
 
 // IsCompose reports whether the anonymous volumes and the health check of a service mean what they do in Compose.

@@ -21,7 +21,7 @@ func (p *planner) mustStopFirst() bool {
 	}
 	previous := &swarmv1.Service{Id: p.Service.GetId(), Spec: p.Service.GetPreviousSpec()}
 	isOutdated := func(t *swarmv1.Task) bool { return tasks.Occupies(t) && !p.isCurrent(t) }
-	return localvolume.NewlyShared(previous, p.Service) != "" && slices.ContainsFunc(p.Tasks, isOutdated)
+	return localvolume.StopFirstVolume(previous, p.Service) != "" && slices.ContainsFunc(p.Tasks, isOutdated)
 }
 
 // overlap notes that a new task starts beside the running task of its slot, if there is one.
@@ -120,9 +120,10 @@ func (p *planner) blocksNewTask(slot *taskSlot) bool {
 	return needsAddressOf(slot.current, slot.old) || p.Nodes.Blocks(slot.old, slot.current)
 }
 
-// lacksRoom reports whether the new task gets no node, or no address beside the old one.
+// lacksRoom reports whether the new task gets no node, no place with its data, or no address beside the old one.
 func (p *planner) lacksRoom(slot *taskSlot) bool {
-	return p.lacksNode(slot.current) || needsAddressOf(slot.current, slot.old)
+	status := slot.current.GetStatus()
+	return extension.Unschedulable(status) || extension.LacksVolume(status) || needsAddressOf(slot.current, slot.old)
 }
 
 // mayGetRoom reports whether next may yet get the resources of a task that the update has replaced, in any slot.
