@@ -128,7 +128,7 @@ func (p shop) testRollback(t *testing.T) {
 	p.edit(t, ".env", "small", "large")
 	p.edit(t, "web/Dockerfile", goodCommand, brokenCommand)
 	p.write(t, "password.txt", "second password\n")
-	p.withRequests(t, func() {
+	p.withRequests(t, proxyPort, func() {
 		must(t, contains(p.deploy(t, failed, "--rollback"), brokenLog, "the stack was rolled back"))
 	})
 	wantSame(t, "tasks of the web service", p.running(t, "shop_web"), web)
@@ -145,8 +145,8 @@ func (p shop) testRollback(t *testing.T) {
 	p.deploy(t, succeeded, "--dry-run")
 }
 
-// withRequests sends requests to the proxy through all nodes while do runs. The test fails if one of them does.
-func (p shop) withRequests(t *testing.T, do func()) {
+// withRequests sends requests to a port of all nodes while do runs. The test fails if one of them does.
+func (p *project) withRequests(t *testing.T, port uint16, do func()) {
 	t.Helper()
 	var client sync.WaitGroup
 	stop, machines, sent := make(chan struct{}), p.lab.Machines(), 0
@@ -158,7 +158,7 @@ func (p shop) withRequests(t *testing.T, do func()) {
 			case <-time.After(50 * time.Millisecond):
 			}
 			m := machines[sent%len(machines)]
-			if err := p.request(t.Context(), m, proxyPort); err != nil {
+			if err := p.request(t.Context(), m, port); err != nil {
 				t.Errorf("request %d, to %s at %s: %v", sent, m.Name, time.Now().Format(time.StampMilli), err)
 			}
 			sent++
@@ -191,7 +191,7 @@ func (p shop) testRepair(t *testing.T) {
 	db := p.running(t, "shop_db")
 	p.write(t, "migration.sql", "alter table orders add name text;\n")
 	p.write(t, "password.txt", "third password\n")
-	p.withRequests(t, func() {
+	p.withRequests(t, proxyPort, func() {
 		p.edit(t, "web/Dockerfile", goodCommand, brokenCommand)
 		must(t, contains(p.deploy(t, failed), "service shop_web", brokenLog))
 		p.edit(t, "web/Dockerfile", brokenCommand, goodCommand)

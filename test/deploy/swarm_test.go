@@ -42,6 +42,7 @@ func TestJourney_deploy(t *testing.T) {
 	run("images are pulled or built as their policies say", testPullPolicies)
 	run("an interrupted deploy is finished by the next", testInterruption)
 	run("health checks mean what they do in Compose", testHealth)
+	run("a server with uploads is released without a failed request", testUploads)
 	run("a task keeps its fixed address", testFixedAddress)
 	run("docker runs skep as a plugin", testPlugin)
 }

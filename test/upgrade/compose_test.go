@@ -100,3 +100,45 @@ func (s *swarm) deployText(t *testing.T, exe, stack, text string) {
 	}
 	t.Log(s.skep(t, s.nodes[0].Name, exe, "deploy", "--host", s.nodes[0].host, "-f", file, stack))
 }
+
+// everydayStack has a service for each default that has changed since 0.3.0.
+const everydayStack = `
+x-all: &all {image: "tiny:1", command: [tiny, sleep]}
+services:
+  db: {<<: *all, volumes: ["db:/data"], secrets: [password], restart: always}
+  web:
+    <<: *all
+    depends_on: [db]
+    volumes: ["uploads:/uploads", "./logs:/logs"]
+    deploy: {update_config: {order: start-first}, labels: {skep.shared-data: "true"}}
+  worker: {<<: *all}
+  proxy: {<<: *all, network_mode: host}
+  nightly: {<<: *all, deploy: {mode: replicated-job, labels: {skep.schedule: "@every 24h"}}}
+volumes: {db: , uploads: }
+secrets: {password: {file: backup.key}}
+`
+
+func TestUpgrade_anUnchangedFileRestartsNothing(t *testing.T) {
+	t.Parallel()
+	s := &swarm{testCluster: newCluster(t, "08d4fdfa")}
+	s.start(t)
+	s.deployText(t, s.released, "shop", everydayStack)
+	s.docker(t, s.nodes[0].host, "service", "scale", "shop_worker=2")
+	before := s.waitForContainers(t, 5)
+	redeploy := func(when string) {
+		t.Helper()
+		s.deployText(t, s.new, "shop", everydayStack)
+		if now := s.containers(t); !maps.Equal(now, before) {
+			t.Fatalf("%s, containers were\n%v\nand are\n%v", when, before, now)
+		}
+	}
+	redeploy("with only a new client")
+	for _, n := range s.leaderLast(t) {
+		replace(t, n.Process, s.new)
+		labtest.Eventually(t, waitTimeout, func() error {
+			_, err := s.tryDocker(n.host, "exec", "shop_db.1", "tiny", "echo")
+			return err
+		})
+	}
+	redeploy("after the upgrade")
+}

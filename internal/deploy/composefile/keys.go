@@ -59,8 +59,10 @@ func effects() []Row {
 			"healthcheck healthcheck.test healthcheck.disable healthcheck.interval healthcheck.timeout " +
 			"healthcheck.retries healthcheck.start_period healthcheck.start_interval", Text: asInCompose},
 		{Keys: "env_file.format", Text: "`raw` is refused"},
-		{Keys: "environment hostname", Text: asInCompose + ", except that the swarm expands `{{.Task.Slot}}` and the " +
+		{Keys: "environment", Text: asInCompose + ", except that the swarm expands `{{.Task.Slot}}` and the " +
 			"like. Write `{{\"{{\"}}` for two braces"},
+		{Keys: "hostname", Text: "the same. Without it, replica 1 of a new service `shop_web` is always `shop-web-1`. " +
+			"Jobs, services with the Docker socket, and those with `hostname: \"\"` have the ID of their container"},
 		{Keys: "labels label_file", Text: "labels of the containers. Traefik's swarm provider reads `deploy.labels`"},
 		{Keys: "image pull_policy pull_refresh_after",
 			Text: "[looked up at each deploy](../applications/deploy.md#images), also with `daily` and the like. With " +
@@ -91,7 +93,8 @@ func effects() []Row {
 			"deploy.placement.constraints deploy.placement.preferences deploy.placement.preferences.spread " +
 			"deploy.placement.max_replicas_per_node deploy.restart_policy deploy.restart_policy.condition " +
 			"deploy.restart_policy.delay deploy.restart_policy.max_attempts deploy.restart_policy.window",
-			Text: "as in `docker stack deploy`"},
+			Text: "as in `docker stack deploy`, but without a number, a service " +
+				"[keeps its replicas](../applications/deploy.md#the-plan)"},
 		{Keys: updateKeys("deploy.update_config") + " " + updateKeys("deploy.rollback_config"),
 			Text: "the same, with [another default order](../applications/deploy.md#waiting-and-failures)"},
 		{Keys: "cpus mem_limit pids_limit deploy.resources deploy.resources.limits deploy.resources.limits.cpus " +

@@ -199,10 +199,7 @@ func (p *planner) leaveToAdmin(u *user) {
 // isSpread reports whether the files ask for replicas on several nodes, or replicas have data of their own there already.
 func (p *planner) isSpread(u *user) bool {
 	placement := u.Spec.TaskTemplate.Placement
-	hasHostPort := slices.ContainsFunc(u.Spec.EndpointSpec.Ports, func(port swarm.PortConfig) bool {
-		return port.PublishMode == swarm.PortConfigPublishModeHost && port.PublishedPort != 0
-	})
-	if placement.MaxReplicas > 0 || len(placement.Preferences) > 0 || hasHostPort {
+	if placement.MaxReplicas > 0 || len(placement.Preferences) > 0 || hasHostPort(u.Spec) {
 		return true
 	}
 	if u.old == nil || u.old.Spec.Labels[skeplabel.SharedData] == "true" {

@@ -233,7 +233,7 @@ func TestNew_makesVolumesOfAProjectElsewhere(t *testing.T) {
 	m.want(file, "!update", "!WARNING")
 	m.write("data/db/rows", "12")
 	m.want(file, "!update", "WARNING ./data/db has new or changed files")
-	m.want(mounting("./data/db:/db:ro"), db+":/db", "!config")
+	m.want(mounting("./data/db:/db:ro"), db+":/db", "!create config")
 	m.want(mounting("./data/db:/db", "./data/db/wal:/wal"), "shop_b has "+db+":/wal,wal")
 
 	m.fromElsewhere(nil)

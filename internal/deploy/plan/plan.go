@@ -113,6 +113,7 @@ func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
 	p.planData()
 	p.planServices()
 	p.checkPorts()
+	p.noteInterruptions()
 	p.planBuilds()
 	p.planLeftovers()
 	p.checkRole()

@@ -28,6 +28,7 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, data: map[string]string{}}
 	w.Target, w.Volumes = stack.Target{Skep: true, Nodes: 3}, map[string]plan.Volume{}
+	w.Deployed = map[string]swarm.ServiceSpec{}
 	w.Images = map[string]serviceimage.Check{"a": {Found: true}, "b": {Found: true}}
 	return w
 }
@@ -73,6 +74,7 @@ func (w *world) deploy(file string) *world {
 			s.Spec.TaskTemplate.Networks[i].Target = "id-" + n.Target
 		}
 		w.Services = append(w.Services, swarm.Service{ID: s.Name, Spec: s.Spec})
+		w.Deployed[s.Name] = s.Spec
 	}
 	return w
 }

@@ -32,6 +32,8 @@ type Service struct {
 	Manual bool `json:",omitempty"` // the job runs only when a user starts it
 	// Restart is set if an update replaces the tasks, or runs the job again.
 	Restart bool
+	// Interrupts is set if the service does not answer for a part of the update. A note says why.
+	Interrupts bool `json:",omitempty"`
 	// Stopped is set if the tasks are replaced only because a replica has stopped.
 	Stopped bool     `json:",omitempty"`
 	Fields  []Field  `json:",omitempty"`

@@ -94,12 +94,14 @@ func (w *workload) service() *Service {
 	w.addMounts()
 	w.addReferences()
 	w.addRunOptions()
+	w.addHostname()
+	w.keepReplicas()
 	w.addSchedule()
 	w.noteZone()
 	w.addExposedPorts()
 	w.spec.EndpointSpec = &swarm.EndpointSpec{Mode: swarm.ResolutionMode(strings.ToLower(d.EndpointMode)), Ports: w.ports()}
 	if !IsJob(w.spec) {
-		w.spec.UpdateConfig, w.spec.RollbackConfig = w.updateConfig(d.UpdateConfig), w.updateConfig(d.RollbackConfig)
+		w.spec.UpdateConfig, w.spec.RollbackConfig = w.updateConfig(d.UpdateConfig), w.rollbackConfig()
 	} else if d.UpdateConfig != nil || d.RollbackConfig != nil {
 		w.refuse("a job has no update_config and no rollback_config", "deploy")
 	}
@@ -235,6 +237,18 @@ func (w *workload) updateConfig(given *types.UpdateConfig) *swarm.UpdateConfig {
 	return config
 }
 
+// rollbackConfig lets a service that starts first on shared data go back in that order too.
+func (w *workload) rollbackConfig() *swarm.UpdateConfig {
+	d := w.deploy()
+	config := w.updateConfig(d.RollbackConfig)
+	startsFirst := d.UpdateConfig != nil && d.UpdateConfig.Order == string(swarm.UpdateOrderStartFirst)
+	if startsFirst && d.Labels[skeplabel.SharedData] == "true" {
+		config = cmp.Or(config, &swarm.UpdateConfig{Parallelism: 1})
+		config.Order = cmp.Or(config.Order, swarm.UpdateOrderStartFirst)
+	}
+	return config
+}
+
 func (w *workload) serves() bool {
 	return len(w.Ports)+len(w.Expose) > 0 || w.HealthCheck != nil && !w.HealthCheck.Disable
 }
@@ -248,12 +262,15 @@ func (w *workload) mayExit() bool {
 
 // canStartFirst reports whether the service answers requests, and an old and a new task can run side by side.
 func (w *workload) canStartFirst() bool {
-	writes := slices.ContainsFunc(w.spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
-		return !m.ReadOnly && m.Source != ""
-	})
 	hasHostPort := slices.ContainsFunc(w.Ports, func(p types.ServicePortConfig) bool { return p.Mode == "host" })
 	usesMachine := hasHostPort || w.NetworkMode == "host" || len(w.Devices) > 0
-	return w.serves() && !writes && !usesMachine
+	return w.serves() && !w.writesToMount() && !usesMachine
+}
+
+func (w *workload) writesToMount() bool {
+	return slices.ContainsFunc(w.spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
+		return !m.ReadOnly && m.Source != ""
+	})
 }
 
 // dependencies returns the services that are deployed before this one. Those with a condition that also has to
