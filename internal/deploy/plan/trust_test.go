@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/moby/moby/api/types/mount"
@@ -137,4 +138,11 @@ func TestNewRollback_givesAServiceOfAnAdminNoConfigOfADeployer(t *testing.T) {
 		w.Contents[0].Version++
 		w.wantRollback(releaseOf(t, c.recorded), c.want)
 	}
+}
+
+func TestNew_keepsASuppliedDirectoryOfAnotherFolderOnTheNode(t *testing.T) {
+	file := mounting("./site:/site:ro")
+	m := newMachines(t, map[string]string{"site/large": strings.Repeat("x", 2<<20)}).onNode("n1").want(file).apply("n1")
+	m.Here.Dir = "/srv/next"
+	m.want(file, "has /srv/next/site:/site").apply("n1").want(file, "has /srv/next/site:/site", "!restarts")
 }

@@ -71,7 +71,7 @@ func (t *translator) recallServices() {
 		}
 	}
 	// Unless a directory confirms the root, new paths are in the folder of this deploy, or become volumes.
-	if root := t.claimed.Root; root != nil && *root != t.target.Here {
+	if root := t.claimed.Root; root != nil && (root.Dir == "" || root.Node != t.target.Here.Node) {
 		t.before.Root = cmp.Or(t.before.Root, &projectpath.Root{})
 	}
 }
@@ -84,7 +84,7 @@ func (t *translator) warnOfIgnoredPlace(key projectpath.Key) {
 	})
 	if !isGivenUp && !slices.Contains([]string{"", chosen, t.before.Places[key].Source}, claimed) {
 		t.warn("%s is %s. A label %s says %s, which the stack's mounts do not confirm; "+
-			"if your data is there, name that source in the file", key, chosen, projectpath.Label, claimed)
+			"a deployer may have written it. Only if you know that your data is there, name that source in the file", key, chosen, projectpath.Label, claimed)
 	}
 }
 
