@@ -111,7 +111,7 @@ func (s *storage) onAssigned(view *store.View, t *swarmv1.Task) {
 	for _, m := range mountsOf(t) {
 		r := volumes.Get(view, m.volume)
 		a.promises[m.volume] = promise{
-			bound: belongsAtHome(spec, t, m) && !mayLeave(spec), sole: isSoleWriter(spec, m) && !isShared(spec, m),
+			bound: belongsAtHome(spec, t, m) && !mayLeave(spec), sole: isSoleWriter(spec, m) && !allowsOverlap(spec, m),
 			hasToken: r != nil && r.Token != "", perNode: r != nil && r.PerNode, epoch: s.home(m.volume).epoch,
 		}
 	}
@@ -209,8 +209,8 @@ func isSoleWriter(s *swarmv1.ServiceSpec, m mount) bool {
 	return m.writes && (m.perSlot || (one && !scales))
 }
 
-// isShared reports whether a service allows its old and its new task to write to a volume together.
-func isShared(s *swarmv1.ServiceSpec, m mount) bool {
+// allowsOverlap reports whether a service allows its old and its new task to write to a volume together.
+func allowsOverlap(s *swarmv1.ServiceSpec, m mount) bool {
 	return skeplabel.SharesData(s.GetAnnotations()) && !m.perSlot
 }
 
