@@ -92,7 +92,11 @@ func agentCrashes(t *testing.T, s *testEngine) {
 				}
 				end()
 				e, end = s.executor(t, func(c *docker.Config) { c.PreferLocal = true })
-				cut.Store(false) // only one response is dropped
+				cut.Store(false)     // only one response is dropped
+				if in == "prepare" { // it may have left a probe, which a new agent removes
+					must(t, e.Configure(ctx, &swarmv1.Node{Id: "node"}))
+					must(t, e.Clean(ctx, []*swarmv1.Task{job}))
+				}
 				err = step.do(ctx, e, job)
 			}
 			if err != nil {
