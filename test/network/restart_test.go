@@ -65,6 +65,8 @@ func TestLostNode_endsTheConnectionsToItsTasks(t *testing.T) {
 	if err := s.lab.Crash(t.Context(), there.name); err != nil {
 		t.Fatal(err)
 	}
+	// The connections last until another task can take the clients.
+	here.docker("service", "update", "--detach", "--constraint-rm", "node.hostname=="+there.name, "clock").ok(t)
 	// These clients only read, and send a TCP keepalive after 5 seconds. By themselves they give up with a timeout.
 	defer time.AfterFunc(40*time.Second, cancel).Stop()
 	for client, report := range said {

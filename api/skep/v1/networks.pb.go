@@ -502,7 +502,10 @@ type Member struct {
 	ResolvesToSelf bool `protobuf:"varint,12,opt,name=resolves_to_self,json=resolvesToSelf,proto3" json:"resolves_to_self,omitempty"`
 	// Replaces name, service_id and stack if the previous entry of members, which may be in the previous part, is a
 	// task of the same service. The name is SERVICE.PLACE.ID.
-	Place         string `protobuf:"bytes,13,opt,name=place,proto3" json:"place,omitempty"`
+	Place string `protobuf:"bytes,13,opt,name=place,proto3" json:"place,omitempty"`
+	// With lost: the task has not been given up, and may still run. It keeps its connections, and gets new ones, as
+	// long as no other task of its service is READY. Earlier releases ignore the field.
+	Silent        bool `protobuf:"varint,14,opt,name=silent,proto3" json:"silent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -626,6 +629,13 @@ func (x *Member) GetPlace() string {
 		return x.Place
 	}
 	return ""
+}
+
+func (x *Member) GetSilent() bool {
+	if x != nil {
+		return x.Silent
+	}
+	return false
 }
 
 // Balanced is a service in a network.
@@ -1157,7 +1167,7 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	"\x05stack\x18\a \x01(\tR\x05stack\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x88\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x03\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -1173,7 +1183,8 @@ const file_api_skep_v1_networks_proto_rawDesc = "" +
 	" \x01(\bR\x04lost\x12\x14\n" +
 	"\x05stack\x18\v \x01(\tR\x05stack\x12(\n" +
 	"\x10resolves_to_self\x18\f \x01(\bR\x0eresolvesToSelf\x12\x14\n" +
-	"\x05place\x18\r \x01(\tR\x05place\"\x1f\n" +
+	"\x05place\x18\r \x01(\tR\x05place\x12\x16\n" +
+	"\x06silent\x18\x0e \x01(\bR\x06silent\"\x1f\n" +
 	"\x05State\x12\v\n" +
 	"\aPRESENT\x10\x00\x12\t\n" +
 	"\x05READY\x10\x01\"\xeb\x02\n" +

@@ -56,11 +56,13 @@ func (m *Manager) lead(ctx context.Context, s *services) {
 		Store: m.store, Engines: m.cfg.VolumeEngines, Settings: m.cfg.Volumes, Audit: m.cfg.Audit, Logger: m.log,
 	})
 	work := map[string]func(context.Context) error{
-		"issue certificates":         s.issuer.Run,
-		"dispatch tasks":             s.dispatcher.Run,
-		"change roles":               roles.New(roles.Config{Store: m.store, Raft: &m.raft, NodeID: m.cfg.Identity.Subject().NodeID, Logger: m.log}).Run,
-		"rotate network keys":        keymanager.New(keymanager.Config{Store: m.store, Logger: m.log}).Run,
-		"orchestrate services":       orchestrator.New(orchestrator.Config{Store: m.store, Others: m.cfg.Others, Logger: m.log}).Run,
+		"issue certificates":  s.issuer.Run,
+		"dispatch tasks":      s.dispatcher.Run,
+		"change roles":        roles.New(roles.Config{Store: m.store, Raft: &m.raft, NodeID: m.cfg.Identity.Subject().NodeID, Logger: m.log}).Run,
+		"rotate network keys": keymanager.New(keymanager.Config{Store: m.store, Logger: m.log}).Run,
+		"orchestrate services": orchestrator.New(orchestrator.Config{
+			Store: m.store, Others: m.cfg.Others, Confirmed: s.dispatcher.Confirmed, Logger: m.log,
+		}).Run,
 		"allocate network resources": s.allocator.Run,
 		"schedule tasks":             taskScheduler.Run,
 		"track volumes":              volumeController.Run,

@@ -126,7 +126,7 @@ func (r *networkView) compare(n *networkclient.Network) (wrong []string) {
 
 func sameMember(a, b *skepv1.Member) bool {
 	b = proto.CloneOf(b)
-	b.Starting, b.Closed, b.Lost = a.GetStarting(), a.GetClosed(), a.GetLost()
+	b.Starting, b.Closed, b.Lost, b.Silent = a.GetStarting(), a.GetClosed(), a.GetLost(), a.GetSilent()
 	b.Stack, b.ResolvesToSelf = a.GetStack(), a.GetResolvesToSelf()
 	return proto.Equal(a, b)
 }

@@ -124,14 +124,15 @@ func (r *networkView) lookup(name string, winner nameOwner, asker string) (all [
 			members, least = slices.AppendSeq(members, maps.Values(r.tasks[b.service])), portsClosed
 		}
 	}
+	best := bestOf(slices.Values(members))
 	// The members of a cluster look for each other before they serve.
 	if slices.ContainsFunc(members, func(m *skepv1.Member) bool { return m.GetId() == asker }) {
 		least = starting
 	} else {
-		least = max(least, bestOf(slices.Values(members)))
+		least = max(least, best)
 	}
 	for _, m := range members {
-		if readinessOf(m) >= least {
+		if readinessOf(m) >= least || (best < least && isLastResort(m, best)) {
 			all = append(all, parseAddrs(m.GetAddresses())...)
 		}
 	}

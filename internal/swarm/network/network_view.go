@@ -192,17 +192,18 @@ func (r *networkView) removeService(s *skepv1.Balanced) {
 // updateBackends computes the backends of a service's virtual IPs, and reports whether that change can wait.
 func (r *networkView) updateBackends(s *skepv1.Balanced) (canWait bool) {
 	canWait = true
-	serving := max(portsClosed, bestOf(maps.Values(r.tasks[s.GetId()])))
+	best := bestOf(maps.Values(r.tasks[s.GetId()]))
+	serving := max(portsClosed, best)
 	for _, virtual := range parseAddrs(s.GetAddresses()) {
 		var b loadbalancer.Backends
 		for _, id := range slices.Sorted(maps.Keys(r.tasks[s.GetId()])) {
 			m := r.tasks[s.GetId()][id]
 			for _, a := range parseAddrs(m.GetAddresses()) {
 				switch {
-				case a.Is4() != virtual.Is4(), m.GetLost():
-				case readinessOf(m) == serving:
+				case a.Is4() != virtual.Is4():
+				case readinessOf(m) == serving, isLastResort(m, best):
 					b.Ready = append(b.Ready, a)
-				default:
+				case !m.GetLost():
 					b.Leaving = append(b.Leaving, a)
 				}
 			}

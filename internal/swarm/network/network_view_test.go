@@ -130,6 +130,25 @@ func TestNetworkView_keepsNoConnectionsToATaskOnALostNode(t *testing.T) {
 	}
 }
 
+func TestNetworkView_usesASilentTaskUntilAnotherOneIsReady(t *testing.T) {
+	silent := member("t2", "web", 2, present)
+	silent.Lost, silent.Silent = true, true
+	first, second := []netip.Addr{netip.MustParseAddr("10.0.0.1")}, []netip.Addr{netip.MustParseAddr("10.0.0.2")}
+	for state, want := range map[skepv1.Member_State]loadbalancer.Backends{
+		present: {Ready: second, Leaving: first},
+		ready:   {Ready: first},
+	} {
+		r := viewOf(networkWith(virtual("web", 1), member("t1", "web", 1, state), silent))
+		if got := r.backends[netip.MustParseAddr("10.0.1.1")]; !reflect.DeepEqual(got, want) {
+			t.Errorf("beside a task that is %v, the backends are %v, want %v", state, got, want)
+		}
+		v := visibleNetworks{ids: []string{"red"}, views: map[string]*networkView{"red": r}}
+		if found, _ := v.resolve("tasks." + r.services["web"].GetName()); len(found) == 0 || found[0] != want.Ready[0] {
+			t.Errorf("beside a task that is %v, tasks.web is %v, want %v", state, found, want.Ready)
+		}
+	}
+}
+
 func TestNetworkView_movesANameToItsNewOwner(t *testing.T) {
 	r := viewOf(networkWith(member("old", "", 1, ready, "db")), networkWith(member("new", "", 1, ready, "db")))
 	v := visibleNetworks{ids: []string{"red"}, views: map[string]*networkView{"red": r}}

@@ -18,12 +18,17 @@ import (
 
 // setRemoteTasks makes published ports forward to tasks on other nodes.
 func (p *DataPlane) setRemoteTasks(n *networkclient.Network) {
+	best := map[string]readiness{} // by service
+	for _, m := range n.Members {
+		best[m.GetServiceId()] = max(best[m.GetServiceId()], readinessOf(m))
+	}
 	now := map[string]ingress.Task{}
 	for id, m := range n.Members {
 		s, host := n.Services[m.GetServiceId()], n.Hosts[m.GetNodeId()]
 		at, ok := netip.AddrFromSlice(host.GetAddress())
 		isRemote := m.GetNodeId() != p.node && ok && len(host.GetTunnel()) > 0
-		if !isRemote || m.GetState() != skepv1.Member_READY || len(s.GetPorts())+len(s.GetBoundPorts()) == 0 {
+		serves := m.GetState() == skepv1.Member_READY || isLastResort(m, best[m.GetServiceId()])
+		if !isRemote || !serves || len(s.GetPorts())+len(s.GetBoundPorts()) == 0 {
 			continue
 		}
 		// Managers do not send the task's creation time. It is newer than the previous task
@@ -58,7 +63,7 @@ func (p *DataPlane) setRemoteTasks(n *networkclient.Network) {
 		if ready, known := p.remoteTasks[id]; known && !ready {
 			p.cfg.Ports.RemoveTask(id) // it was removed from load balancing, and is ready again
 		}
-		p.cfg.Ports.SetClosed(id, n.Members[id].GetClosed())
+		p.cfg.Ports.SetClosed(id, readinessOf(n.Members[id]) < portsOpen)
 		p.cfg.Ports.AddTask(t)
 		p.remoteTasks[id] = true
 	}

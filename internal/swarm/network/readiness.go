@@ -36,3 +36,10 @@ func bestOf(members iter.Seq[*skepv1.Member]) (best readiness) {
 	}
 	return best
 }
+
+// isLastResort reports whether clients use a task although its node is down. best is the readiness of the best task
+// of its service.
+//
+// The machine may only be cut off for a moment, so ending the connections to its task helps only if clients can
+// connect to another one. If they can, they must not be left waiting for a machine that may be dead.
+func isLastResort(m *skepv1.Member, best readiness) bool { return m.GetSilent() && best < portsClosed }

@@ -31,6 +31,9 @@ func (al *allocations) detachLost(tx *store.Tx, t *swarmv1.Task, now time.Time) 
 		}
 		old = store.Copy(old)
 		old.Networks = nil
+		notes := extension.NotesOf(old)
+		notes.StopDeferred = false // the task cannot come back without its addresses
+		extension.SetNotes(old, notes)
 		if err := tx.Update(old); err != nil {
 			return err
 		}

@@ -116,6 +116,19 @@ func withDigest(t *swarmv1.Task) *swarmv1.Task {
 	return t
 }
 
+// withoutDeferredStop returns a task with the desired state that its node is to see.
+func withoutDeferredStop(t *swarmv1.Task) *swarmv1.Task {
+	if !extension.StopDeferred(t) {
+		return t
+	}
+	t = swarmv1.Shallow(t)
+	t.DesiredState = swarmv1.TaskState_RUNNING
+	if t.GetJobIteration() != nil {
+		t.DesiredState = swarmv1.TaskState_COMPLETE
+	}
+	return t
+}
+
 // diff returns the changes that bring the node up to date with view for the tasks in changed, and
 // records them as sent. A task that the node has is sent again only if it has changed since.
 // Secrets and configs come before the tasks that need them. Tasks that stop come before the others, so that
@@ -124,7 +137,7 @@ func (n *sentState) diff(view *store.View, changed map[string]uint64) []*swarmv1
 	var stops, others []*swarmv1.AssignmentChange
 	touched := map[dependency]struct{}{}
 	for id, version := range changed {
-		t, had := view.Tasks.Get(id), n.tasks[id]
+		t, had := withoutDeferredStop(view.Tasks.Get(id)), n.tasks[id]
 		_, has := n.tasks[id]
 		now := had
 		switch wanted := t != nil && t.GetNodeId() == n.nodeID && assigned(t); {

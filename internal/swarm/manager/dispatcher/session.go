@@ -51,6 +51,7 @@ func (d *Dispatcher) Session(request *swarmv1.SessionRequest, stream grpc.Server
 		status:      &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY, Addr: r.nodeHost(caller.NodeID, caller.Addr)},
 		description: request.GetDescription(),
 	}
+	r.expectCompanions(caller.NodeID, request)
 	var write *batch
 	id, signal, err := r.sessions.open(caller.NodeID, request.GetSessionId(), time.Now(), r.period(), func() {
 		write = r.nodeWriter.enqueue(caller.NodeID, ready)

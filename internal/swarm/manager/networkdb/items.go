@@ -79,7 +79,7 @@ func memberOf(t *swarmv1.Task, at endpoint, on *swarmv1.Node) *skepv1.Member {
 	}
 	switch {
 	case !reachable(on):
-		m.Lost = true
+		m.Lost, m.Silent = true, on != nil && tasks.Running(t) && tasks.Kept(t)
 	case acceptsConnections(t):
 		m.State, m.Closed = skepv1.Member_READY, extension.ReadinessOf(t.GetStatus()) == extension.Awaited
 	default:
@@ -122,7 +122,7 @@ func acceptsConnections(t *swarmv1.Task) bool {
 	if t.GetSpec().GetAttachment() != nil {
 		return !tasks.Ended(t)
 	}
-	return t.GetStatus().GetState() == swarmv1.TaskState_RUNNING && tasks.Wanted(t)
+	return t.GetStatus().GetState() == swarmv1.TaskState_RUNNING && tasks.Kept(t)
 }
 
 // reachable reports whether a node is not known to be down. A new leader doesn't know the state of

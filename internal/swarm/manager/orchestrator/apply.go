@@ -144,7 +144,11 @@ func applyChange(tx *store.Tx, service *swarmv1.Service, c *reconciler.Change) e
 	case c.Place != nil:
 		return tx.Create(c.Place)
 	case c.Start != nil:
-		return tx.Update(withDesiredState(tx, c.Start, tasks.RunState(service)))
+		t := withDesiredState(tx, c.Start, tasks.RunState(service))
+		notes := extension.NotesOf(t)
+		notes.StopDeferred = false
+		extension.SetNotes(t, notes)
+		return tx.Update(t)
 	}
 	return nil
 }

@@ -17,9 +17,10 @@ import (
 
 // Orchestrator reconciles all services.
 type Orchestrator struct {
-	store  *store.Store
-	others Others
-	log    *slog.Logger
+	store     *store.Store
+	others    Others
+	confirmed startorder.Confirmed
+	log       *slog.Logger
 }
 
 // Others reports the resources that containers outside the swarm use, by node ID.
@@ -27,16 +28,17 @@ type Others interface {
 	Held() (byNode map[string]*nodeset.Allocation, changed <-chan struct{})
 }
 
-// Config configures an Orchestrator. Others and Logger are optional.
+// Config configures an Orchestrator. Only Store is required.
 type Config struct {
-	Store  *store.Store
-	Others Others
-	Logger *slog.Logger
+	Store     *store.Store
+	Others    Others
+	Confirmed startorder.Confirmed
+	Logger    *slog.Logger
 }
 
 // New returns an Orchestrator. It does nothing until Run is called.
 func New(cfg Config) *Orchestrator {
-	o := &Orchestrator{store: cfg.Store, others: cfg.Others, log: cfg.Logger}
+	o := &Orchestrator{store: cfg.Store, others: cfg.Others, confirmed: cfg.Confirmed, log: cfg.Logger}
 	o.log = cmp.Or(o.log, slog.New(slog.DiscardHandler))
 	return o
 }
@@ -137,7 +139,7 @@ func (o *Orchestrator) commonInput(view *store.View, q *workqueue) reconciler.In
 		nodes.held, _ = o.others.Held()
 	}
 	return reconciler.Input{
-		Cluster: view.Cluster(), Nodes: nodes, Runs: q.runs,
+		Cluster: view.Cluster(), Nodes: nodes, Runs: q.runs, Confirmed: o.confirmed,
 		Displaced:        func(t *swarmv1.Task) bool { return volumes.Displaced(view, t) },
 		RollbackObstacle: func(s *swarmv1.Service) string { return rollbackObstacle(view, s) },
 	}

@@ -240,7 +240,7 @@ func (q *workqueue) onVolumeEvent(v *store.View, old, r *localvolume.Record, now
 }
 
 func sameAvailability(a, b *swarmv1.Node) bool {
-	return tasks.NodeDown(a) == tasks.NodeDown(b) && tasks.NodeKeepsTasks(a) == tasks.NodeKeepsTasks(b)
+	return tasks.NodeDown(a) == tasks.NodeDown(b) && tasks.Availability(a) == tasks.Availability(b)
 }
 
 // sameAttributes reports whether two versions of a node match the same constraints.

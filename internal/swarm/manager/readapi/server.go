@@ -54,7 +54,7 @@ func New(s *store.Store, connect func() (*grpc.ClientConn, error)) *Server {
 // keep quiet about the end of its task.
 func (s *Server) hasTask(nodeID string) bool {
 	for t := range s.store.View().Tasks.ByNode(nodeID) {
-		if tasks.Occupies(t) && tasks.Wanted(t) && skeplabel.WantsReadSocket(t.GetSpec()) {
+		if tasks.Occupies(t) && tasks.Kept(t) && skeplabel.WantsReadSocket(t.GetSpec()) {
 			return true
 		}
 	}

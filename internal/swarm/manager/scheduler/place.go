@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -31,6 +32,7 @@ func (cs *clusterState) placeTasks(r *round, selected func(*group) bool) {
 func (cs *clusterState) placeGroup(r *round, g *group) {
 	reason, recheck := startorder.TaskReason(r.view, r.view.Services.Get(g.key.service), g.first(), r.now, cs.confirmed)
 	r.recheckAt(recheck)
+	reason = cmp.Or(reason, r.awaitedReports[g.key.service])
 	if reason == "" && r.now.Before(g.retryAt) {
 		reason = g.networkError
 		r.recheckAt(g.retryAt)

@@ -19,10 +19,11 @@ const (
 
 // round has the input and the decisions of one scheduling round.
 type round struct {
-	view       *store.View
-	now        time.Time
-	changed    []string        // IDs of the nodes that have changed since the last round
-	changedSet map[string]bool // built from changed on first use
+	view           *store.View
+	now            time.Time
+	changed        []string          // IDs of the nodes that have changed since the last round
+	changedSet     map[string]bool   // built from changed on first use
+	awaitedReports map[string]string // see clusterState.awaitedReports
 
 	updates     []statusUpdate
 	volumeMoves []volumeMove
@@ -86,7 +87,7 @@ func (cs *clusterState) beginRound(view *store.View, now time.Time) *round {
 	}
 	cs.driverChanged, cs.networkChanged, cs.volumesChanged = false, false, false
 
-	r := &round{view: view, now: now, changed: cs.nodes.Changed()}
+	r := &round{view: view, now: now, changed: cs.nodes.Changed(), awaitedReports: cs.awaitedReports(view)}
 	r.assigned = r.status(swarmv1.TaskState_ASSIGNED, messageAssigned, "")
 	r.confirmed = r.status(swarmv1.TaskState_ASSIGNED, messageConfirmed, "")
 	return r

@@ -48,6 +48,8 @@ type clusterState struct {
 	// pausedEngines has the IDs of the paused nodes without skep. Their tasks may be moving to skep's nodes.
 	pausedEngines map[string]bool
 	confirmed     startorder.Confirmed
+	// deferredStops has the tasks for which extension.StopDeferred holds, by ID.
+	deferredStops map[string]*swarmv1.Task
 	// rebalanceAt is the time of the next rebalancing. Zero means that none is planned.
 	rebalanceAt time.Time
 	// failedMoves has the last task that was moved to a node and has ended there, by service and node. The task
@@ -119,7 +121,7 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 		requirements: map[specKey]*nodeset.Group{}, changedNodes: map[string]*swarmv1.Node{},
 		successions: map[string]*succession{}, changedSuccessions: map[string]bool{},
 		rebalanceAt: now.Add(settleTime), pausedEngines: map[string]bool{},
-		failedMoves: map[string]map[string]*swarmv1.Task{},
+		failedMoves: map[string]map[string]*swarmv1.Task{}, deferredStops: map[string]*swarmv1.Task{},
 	}
 	for n := range view.Nodes.All() {
 		cs.updateNode(n)
@@ -209,6 +211,7 @@ func (cs *clusterState) updateNode(n *swarmv1.Node) {
 // nil for a deleted one.
 func (cs *clusterState) onTaskChange(old, t *swarmv1.Task, now time.Time) {
 	cs.trackSuccession(old, t)
+	cs.trackDeferredStop(old, t)
 	if !sameClaim(old, t) {
 		if tasks.Occupies(old) {
 			cs.nodes.Release(old.GetNodeId(), nodeset.AllocationOf(old))

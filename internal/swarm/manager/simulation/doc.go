@@ -62,6 +62,9 @@
 // according to the managers, or was removed. That holds through restarts of agents, lost
 // connections and leader changes.
 //
+// A running task on a node that is down is given up only when another task of its slot has started, or its data has
+// another home. No replacement starts beside it on that node.
+//
 // An update never replaces more working tasks at a time than its parallelism allows, and none while
 // it is paused. With start-first, the new task has been running before the old one is asked to stop,
 // unless the old one has something scarce that the new one needs, or a volume of its own. A slot no longer

@@ -138,6 +138,7 @@ func (r *invariants) onCommit(c *store.Commit) {
 			if _, known := r.stopRequested[o.GetId()]; o != nil && !known && !tasks.Wanted(o) {
 				r.stopRequested[o.GetId()] = time.Now()
 			}
+			broken = append(broken, r.checkSilence(view, old, o)...)
 			broken = append(broken, r.checkAllocations(old, o)...)
 			if o.GetStatus().GetState() == swarmv1.TaskState_ASSIGNED && old.GetStatus().GetState() < swarmv1.TaskState_ASSIGNED {
 				broken = append(broken, overcommitted(view, o)...)
@@ -277,7 +278,8 @@ func (r *invariants) onStart(at *engine, t *swarmv1.Task) {
 	}
 	text := ""
 	for _, other := range beside {
-		if r.unreachable[other.GetId()] || r.unreachable[t.GetId()] {
+		hasReturned := extension.StopDeferred(view.Tasks.Get(other.GetId())) && other.GetNodeId() == at.node
+		if (r.unreachable[other.GetId()] && !hasReturned) || r.unreachable[t.GetId()] {
 			continue
 		}
 		if since, ok := r.stopRequested[other.GetId()]; ok && time.Since(since) >= stopTimeout {
@@ -333,7 +335,7 @@ func (r *invariants) onStop(at *engine, id, how string) {
 	}
 	view := r.truth()
 	t := view.Tasks.Get(id)
-	if t != nil && view.Nodes.Get(at.node) != nil && tasks.Wanted(t) && !tasks.Ended(t) {
+	if t != nil && view.Nodes.Get(at.node) != nil && tasks.Kept(t) && !tasks.Ended(t) {
 		r.violation("%s is %s on %s, and should run", taskName(t), how, at.node)
 	}
 }

@@ -98,13 +98,15 @@ func (m *manager) lead(r *raftLog) {
 			<-ctx.Done()
 			return nil
 		},
-		"roles":        roles.New(roles.Config{Store: m.store, Raft: fakeRaft{}, NodeID: m.id, Logger: m.log}).Run,
-		"autoscaler":   autoscaler.New(autoscaler.Config{Store: m.store, Measure: m.measure, Logger: m.log}).Run,
-		"dispatcher":   m.dispatcher.Run,
-		"allocator":    m.allocator.Run,
-		"orchestrator": orchestrator.New(orchestrator.Config{Store: m.store, Logger: m.log}).Run,
-		"scheduler":    taskScheduler.Run,
-		"volumes":      volumeController.Run,
+		"roles":      roles.New(roles.Config{Store: m.store, Raft: fakeRaft{}, NodeID: m.id, Logger: m.log}).Run,
+		"autoscaler": autoscaler.New(autoscaler.Config{Store: m.store, Measure: m.measure, Logger: m.log}).Run,
+		"dispatcher": m.dispatcher.Run,
+		"allocator":  m.allocator.Run,
+		"orchestrator": orchestrator.New(orchestrator.Config{
+			Store: m.store, Confirmed: m.dispatcher.Confirmed, Logger: m.log,
+		}).Run,
+		"scheduler": taskScheduler.Run,
+		"volumes":   volumeController.Run,
 	} {
 		m.working.Go(func() { m.runWithRetry(ctx, what, run) })
 	}

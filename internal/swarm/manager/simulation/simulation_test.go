@@ -107,7 +107,7 @@ func checkCoverage(t *testing.T, counts map[string]int) {
 	usual := []string{
 		"moves finished", "runs by the clock", "tasks that wait for a service", "tasks that wait for a release",
 		"tasks that made room for their successor", readerStarts, firstStarts, refusedStarts,
-		"prunes", "restores", "adopted copies",
+		"prunes", "restores", "adopted copies", tasksKept,
 	}
 	for _, what := range usual {
 		if counts[what] == 0 && *combined {

@@ -85,6 +85,9 @@ func Displaced(v *store.View, t *swarmv1.Task) bool {
 			return false
 		}
 		_, wasBound := extension.NotesOf(t).Homes.Of(m.Name)
+		if m.Bound && extension.StopDeferred(t) && r.SeparateCopy(t.GetServiceAnnotations().GetName()) == nil {
+			wasBound = true // also without the note, it must not come back on data that is no longer current
+		}
 		isElsewhere := r.State == localvolume.Placed && Successor(v, r.Node.ID) != Successor(v, t.GetNodeId())
 		hasLostHome := wasBound && (isElsewhere || r.State == localvolume.GivenUp)
 		return hasLostHome || r.Displaces(t.GetNodeId()) || (m.Bound && !m.Writes && r.Displaces(r.Node.ID))

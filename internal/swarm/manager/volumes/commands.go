@@ -72,9 +72,10 @@ func CheckIdle(v *store.View, r *localvolume.Record, chosen string) error {
 		for _, t := range Occupants(v, n.GetId(), r.Name) {
 			m, _ := MountOf(v, t, r.Name)
 			service := t.GetServiceAnnotations().GetName()
-			// A task that is stopping counts only while its node is up. Otherwise the data of a lost node could never
-			// be given up.
-			if m.WritesAtHome() && r.SeparateCopy(service) == nil && (!tasks.NodeDown(n) || tasks.Wanted(t)) {
+			// A task that is stopping, or that of a job, counts only while its node is up. Otherwise the data of a lost
+			// node could never be given up.
+			counts := !tasks.NodeDown(n) || (tasks.Wanted(t) && t.GetJobIteration() == nil)
+			if m.WritesAtHome() && r.SeparateCopy(service) == nil && counts {
 				return unmet("task %s writes to volume %s on %s; stop it first, for example with docker service scale %s=0",
 					swarmv1.TaskName(t), r.Name, localvolume.NodeOf(n), service)
 			}

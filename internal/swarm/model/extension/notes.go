@@ -32,6 +32,8 @@ type TaskNotes struct {
 	NeedsRoom bool
 	// StoppedAt is when a task that has a successor was told to stop, in UTC.
 	StoppedAt time.Time
+	// StopDeferred is set if the task got the desired state SHUTDOWN only because its node is down; see [StopDeferred].
+	StopDeferred bool
 	// Unstarted is set if a successor was stopped before it was allowed to start.
 	Unstarted bool
 	// NewContent is set if a config or secret got new data before the task ran. It may have either data.
@@ -95,6 +97,7 @@ const (
 	indexReplaces     = "skep.moves"
 	indexSucceeds     = "skep.succeeds"
 	indexStoppedAt    = "skep.stopped"
+	indexStopDeferred = "skep.deferred"
 	indexUnstarted    = "skep.unstarted"
 	indexNewContent   = "skep.content"
 	indexUpdateFailed = "skep.update"
@@ -126,6 +129,12 @@ func Predecessor(t *swarmv1.Task) string {
 	return NotesOf(t).Succeeds
 }
 
+// StopDeferred reports whether a task has the desired state SHUTDOWN, but its node must not stop it yet. That node was
+// down, and keeps the task if it returns before a replacement has started.
+func StopDeferred(t *swarmv1.Task) bool {
+	return t.GetDesiredState() == swarmv1.TaskState_SHUTDOWN && NotesOf(t).StopDeferred
+}
+
 // decode reads one entry, and reports whether it is a note. An invalid number counts as zero.
 func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 	switch e.GetKey() {
@@ -141,6 +150,8 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 		n.Succeeds = e.GetVal()
 	case indexStoppedAt:
 		n.StoppedAt, _ = time.Parse(time.RFC3339Nano, e.GetVal())
+	case indexStopDeferred:
+		n.StopDeferred = true
 	case indexUnstarted:
 		n.Unstarted = true
 	case indexNewContent:
@@ -192,6 +203,7 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 	if !n.StoppedAt.IsZero() {
 		add(true, indexStoppedAt, n.StoppedAt.UTC().Format(time.RFC3339Nano))
 	}
+	add(n.StopDeferred, indexStopDeferred, "yes")
 	add(n.Unstarted, indexUnstarted, "yes")
 	add(n.NewContent, indexNewContent, "yes")
 	add(n.MustGetReady, indexMustGetReady, "yes")

@@ -92,6 +92,9 @@ func Ended(t *swarmv1.Task) bool { return t.GetStatus().GetState() > swarmv1.Tas
 // Wanted reports whether a task should run, now or when its start time comes.
 func Wanted(t *swarmv1.Task) bool { return t.GetDesiredState() <= swarmv1.TaskState_COMPLETE }
 
+// Kept reports whether a task is wanted, or may still come back with its node; see [extension.StopDeferred].
+func Kept(t *swarmv1.Task) bool { return Wanted(t) || extension.StopDeferred(t) }
+
 // Serves reports whether a task runs, is not about to stop, and is not known to refuse connections.
 func Serves(t *swarmv1.Task) bool {
 	return Running(t) && Wanted(t) && extension.ReadinessOf(t.GetStatus()) != extension.Awaited

@@ -2,7 +2,8 @@
 // the same Input always gives the same Plan.
 //
 // All modes of services share one model. A service has slots, which are numbers or, for global
-// services, nodes. Each slot should have one running task. Reconcile works in these steps:
+// services, nodes. Each slot should have one running task. Reconcile first decides about the tasks of nodes that are or
+// were down (silent.go), which ends the plan if it changes any. Otherwise it works in these steps:
 //
 //  1. Group the tasks by slot, add missing slots and remove surplus ones (scale.go).
 //  2. Judge the tasks (verdict.go). Derive each slot's phase (slot.go), and how far the update has come there.
@@ -14,6 +15,4 @@
 //  7. Delete old tasks (history.go).
 //
 // Questions have no effects: only the rules that act add to the plan, or request another plan.
-//
-// large.go only saves time and memory for large services. No rule depends on it.
 package reconciler

@@ -111,6 +111,8 @@ func (p *planner) runEnd(slots []taskSlot) (end time.Time, over bool) {
 		for _, t := range slots[i].tasks {
 			if tasks.Ended(t) {
 				end = later(end, endOf(t))
+			} else if p.awaitsResult(t) { // it has time until the first run that is due after its node went down
+				end = later(end, p.Nodes.Get(t.GetNodeId()).GetMeta().GetUpdatedAt().AsTime())
 			}
 		}
 	}
@@ -157,7 +159,7 @@ func (p *planner) isDone(slot *taskSlot) bool {
 
 // isOver reports whether a job need not wait for a slot any longer.
 func (p *planner) isOver(slot *taskSlot) bool {
-	isAway := slot.phase == unavailable || p.global && tasks.NodeDown(slot.node)
+	isAway := slot.phase == unavailable || p.global && tasks.NodeDown(slot.node) || p.awaitsResult(slot.current)
 	return isAway || slot.phase == complete || p.isDone(slot)
 }
 

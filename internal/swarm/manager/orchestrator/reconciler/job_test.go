@@ -158,5 +158,5 @@ func TestJob_dropsAReplacementThatHasNotStartedIfTheLostTaskSucceeds(t *testing.
 	w.changeNode("a", up)
 	w.report(lost, swarmv1.TaskState_COMPLETE)
 	w.settle()
-	w.expect("0 a SHUTDOWN/COMPLETE")
+	w.expect("0 a COMPLETE/COMPLETE")
 }

@@ -25,6 +25,8 @@ type Input struct {
 	Runs map[string]Run
 	// Displaced reports whether a task must stop because of a volume, for example one that is being moved. It may be nil.
 	Displaced func(*swarmv1.Task) bool
+	// Confirmed reports whether the node of a task has had the chance to correct its stored status. It may be nil.
+	Confirmed func(*swarmv1.Task) bool
 	// RollbackObstacle says why a service can no longer have its previous spec, or returns "".
 	RollbackObstacle func(*swarmv1.Service) string
 	// HeldBack is set while the start order keeps the service's new version from starting, if its previous
@@ -82,7 +84,7 @@ type Plan struct {
 type Change struct {
 	// Place is a task to create. It has no ID yet.
 	Place *swarmv1.Task
-	// Start is a prepared task that may now run.
+	// Start is a prepared task that may now run, or a task with a deferred stop that may run on.
 	Start *swarmv1.Task
 	// Stop has tasks to shut down. They stay in the history.
 	Stop []Stop
@@ -157,6 +159,11 @@ func Reconcile(in Input) Plan {
 	}
 	if skeplabel.IsOneOff(in.Service) {
 		p.reconcileOneOff()
+		return *p.plan
+	}
+	if p.settleDeferredStops() {
+		p.requeueNow()
+		p.plan.Updating = p.update.stage == inProgress
 		return *p.plan
 	}
 	slots := p.groupBySlot()

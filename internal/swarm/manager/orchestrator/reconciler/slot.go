@@ -211,6 +211,7 @@ func (p *planner) stop(slot *taskSlot, t *swarmv1.Task) {
 	}
 	notes := extension.NotesOf(t)
 	notes.UpdateFailed = t == slot.failed
+	notes.StopDeferred = p.isSilent(t)
 	notes.Unstarted = extension.Predecessor(t) != ""
 	if slices.ContainsFunc(slot.tasks, func(next *swarmv1.Task) bool { return succeeds(next, t) }) {
 		notes.StoppedAt = p.Now.UTC()

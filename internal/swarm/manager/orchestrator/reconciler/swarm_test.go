@@ -149,7 +149,7 @@ func (w *swarm) applyStep(s *Change) {
 	w.t.Helper()
 	setDesiredState := func(t *swarmv1.Task, state swarmv1.TaskState) *swarmv1.Task {
 		i := slices.Index(w.tasks, t)
-		if i < 0 || state <= t.GetDesiredState() {
+		if i < 0 || (state <= t.GetDesiredState() && !extension.StopDeferred(t)) {
 			w.t.Fatalf("the plan changes a missing task or lowers a desired state: %v to %v", t.GetDesiredState(), state)
 		}
 		w.tasks[i] = store.Copy(t)
@@ -157,7 +157,9 @@ func (w *swarm) applyStep(s *Change) {
 		return w.tasks[i]
 	}
 	if s.Start != nil {
-		setDesiredState(s.Start, tasks.RunState(w.service))
+		notes := extension.NotesOf(s.Start)
+		notes.StopDeferred = false
+		extension.SetNotes(setDesiredState(s.Start, tasks.RunState(w.service)), notes)
 	}
 	if tasks.WasAssigned(s.Discard) {
 		setDesiredState(s.Discard, stateRemove)
@@ -262,7 +264,7 @@ func (w *swarm) advance(t *swarmv1.Task) bool {
 		return false
 	}
 	switch wanted := t.GetDesiredState(); {
-	case state > stateRunning:
+	case state > stateRunning, extension.StopDeferred(t):
 		return false
 	case wanted > stateComplete:
 		w.report(t, stateShutdown)

@@ -56,7 +56,7 @@ func (p *planner) isWorthWaitingFor(t *swarmv1.Task) bool {
 // mustMove reports whether a task must be replaced because its node was removed, is down or is drained,
 // or because its volume is being moved. Tasks of global services stay on nodes that are down or drained.
 func (p *planner) mustMove(t *swarmv1.Task) bool {
-	if t.GetNodeId() == "" {
+	if t.GetNodeId() == "" || p.awaitsResult(t) {
 		return false
 	}
 	n := p.Nodes.Get(t.GetNodeId())

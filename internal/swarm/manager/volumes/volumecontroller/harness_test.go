@@ -216,7 +216,7 @@ func (s *swarm) pass(d time.Duration) {
 func (s *swarm) advance(view *store.View, t *swarmv1.Task) {
 	status := &swarmv1.TaskStatus{RuntimeStatus: t.GetStatus().GetRuntimeStatus()}
 	switch {
-	case !tasks.Wanted(t) && !s.stuck:
+	case !tasks.Kept(t) && !s.stuck:
 		status.State = swarmv1.TaskState_SHUTDOWN
 	case !tasks.Running(t) && s.refuses(t):
 		status.State = swarmv1.TaskState_REJECTED

@@ -44,13 +44,32 @@ func TestReplica_waitsForItsNodeAndThenForItsOldTask(t *testing.T) {
 		s.lead()
 		s.wantWaiting("db", "on n2, which is down")
 
+		s.remove("db")
+		s.pass(time.Second)
+		s.deploy("renamed", mounting("data"))
 		s.stuck = true
 		s.setUp("n2", true)
-		s.wantWaiting("db", "has stopped writing to the volume data")
+		s.wantWaiting("renamed", "has stopped writing to the volume data")
 		s.stuck = false
-		s.wantRunning("db", "n2")
-		if notes := extension.NotesOf(s.wanted("db")[0]); !notes.SoleWriter || notes.ExistingVolumes != "data" {
+		s.wantRunning("renamed", "n2")
+		if notes := extension.NotesOf(s.wanted("renamed")[0]); !notes.SoleWriter || notes.ExistingVolumes != "data" {
 			s.Errorf("the task's notes are %+v", notes)
+		}
+	})
+}
+
+func TestReplica_keepsItsTaskWhenItsNodeReturns(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n2")
+		before := s.wanted("db")[0].GetId()
+		s.setUp("n2", false)
+		s.wantWaiting("db", "on n2, which is down")
+		s.resign()
+		s.lead()
+		s.setUp("n2", true)
+		s.wantRunning("db", "n2")
+		if now := s.wanted("db")[0].GetId(); now != before {
+			s.Errorf("task %s has replaced %s", now, before)
 		}
 	})
 }
@@ -358,7 +377,9 @@ func TestVanishedVolume(t *testing.T) {
 			s.database("n2")
 			s.setAvailability("n2", swarmv1.NodeSpec_PAUSE)
 			s.setUp("n2", false)
+			s.remove("db") // the engine removes no volume of a running task
 			s.pass(time.Second)
+			s.deploy("db", mounting("data"))
 			s.engines.change("n2", vanish)
 			s.setUp("n2", true)
 			s.wantWaiting("db", "has vanished from n2")
