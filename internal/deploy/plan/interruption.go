@@ -40,6 +40,8 @@ func (p *planner) interruption(spec swarm.ServiceSpec, deployed *swarm.Service) 
 	}
 	update := cmp.Or(spec.UpdateConfig, &swarm.UpdateConfig{Parallelism: 1})
 	startsFirst := update.Order == swarm.UpdateOrderStartFirst && localvolume.StopFirstVolume(old, s) == ""
+	hasOneNode := p.have.Nodes == 1 || localvolume.OwnVolume(s) != ""
+	hasOnePlace := hasOneNode && s.GetSpec().GetTask().GetPlacement().GetMaxReplicas() == 1
 	switch {
 	case running == 0:
 		return ""
@@ -47,6 +49,8 @@ func (p *planner) interruption(spec swarm.ServiceSpec, deployed *swarm.Service) 
 		return "its old task must free the port of its node first. A port without mode: host does not need that"
 	case hasFixedAddress(spec) && hasFixedAddress(deployed.Spec):
 		return "its old task must free the fixed address first. The name of the service does not need that"
+	case startsFirst && hasOnePlace:
+		return "its node may run only one of its tasks. To prevent that, remove deploy.placement.max_replicas_per_node"
 	case startsFirst:
 		return ""
 	case stack.UsesHostNetwork(spec):

@@ -39,6 +39,7 @@ func TestNew_saysWhichUpdateInterruptsAService(t *testing.T) {
 		{uploads + "deploy: {" + startFirst + "}", 1, `skep.shared-data: "true" in deploy.labels`},
 		{uploads + "deploy: {" + sharedData + "}", 1, "set deploy.update_config.order: start-first"},
 		{uploads + "deploy: {" + startFirst + ", " + sharedData + "}", 1, none},
+		{uploads + "deploy: {placement: {max_replicas_per_node: 1}, " + startFirst + ", " + sharedData + "}", 1, "remove deploy.pl"},
 		{"volumes: ['each:/data']", 1, "!skep.shared-data"},
 	} {
 		m := newMachines(t, nil)
@@ -59,4 +60,13 @@ func TestNew_knowsWhenTheManagersOverruleStartFirst(t *testing.T) {
 	m.OverlapsOnSharedData = true
 	m.Volumes["shop_web.1-x"] = plan.Volume{Nodes: []string{"n1"}, Target: "/cache", Services: []string{"shop_web"}}
 	m.want(release("2", keys), "only one writes to /data and /cache", "mount a named volume at /cache")
+}
+
+func TestNew_rollsSharedDataBackInTheOrderOfItsUpdates(t *testing.T) {
+	for given, want := range map[string]string{"": "start-first", "rollback_config: {order: stop-first}": "stop-first"} {
+		m := newMachines(t, nil).want(release("1", uploads+"deploy: {"+startFirst+", "+sharedData+", "+given+"}"))
+		if got := m.last.Services[0].Spec.RollbackConfig; got == nil || string(got.Order) != want {
+			t.Errorf("with %q, the rollback has %+v, want %s", given, got, want)
+		}
+	}
 }
