@@ -45,7 +45,7 @@ func (p Place) suits(stack string, key Key) bool {
 		return false
 	case !p.IsVolume():
 		return key.MayBe(p.Source)
-	case p.Node != "":
+	case p.Node != "", p.Subpath == "..":
 		return false
 	case p.Source == VolumeName(stack, key):
 		return p.Subpath == "" || p.Subpath == path.Base(string(key)) // a directory, or a single file

@@ -8,8 +8,12 @@ import (
 	"io/fs"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/deploy/composefile/composetest"
 	"github.com/skep/skep/internal/deploy/projectpath"
@@ -87,4 +91,25 @@ func TestTracked_hasTheFilesOfTheWholeRepository(t *testing.T) {
 	if _, err := projectpath.Tracked(t.Context(), composetest.Write(t, map[string]string{".git": "broken"})); err == nil {
 		t.Error("a repository that Git cannot read counts as none")
 	}
+}
+
+func FuzzConfirmed(f *testing.F) {
+	f.Add(`{"Root":{"Dir":"/srv"},"Places":{"data":{"Source":"/srv/data"}}}`, "/srv/data")
+	f.Add(`{"Places":{"data/a":{"Source":"shop_data-3a6eb079","Subpath":"a"}}}`, "shop_data-3a6eb079")
+	f.Add(`{"Places":{"data":{"Source":"shop_data-3a6eb079","Subpath":"../a"}}}`, "shop_data-3a6eb079")
+	f.Add(`{"Places":{"data":{"Source":"blog_db"}}}`, "blog_db")
+	f.Fuzz(func(t *testing.T, label, volume string) {
+		var spec swarm.ServiceSpec
+		spec.Labels = map[string]string{projectpath.Label: label}
+		spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: volume}}}
+		got := projectpath.Confirmed("shop", spec)
+		if got.Root != nil {
+			t.Errorf("got the root %v", got.Root)
+		}
+		for _, place := range got.Places {
+			if !strings.HasPrefix(place.Source, "shop_") || !filepath.IsLocal("./"+place.Subpath) {
+				t.Errorf("got %v", place)
+			}
+		}
+	})
 }
