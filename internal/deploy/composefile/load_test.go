@@ -232,3 +232,8 @@ func TestReadOutline_needsNothingThatServicesUse(t *testing.T) {
 		}
 	}
 }
+
+func TestLoad_namesInvisibleCharactersThatBreakYAML(t *testing.T) {
+	wantError(t, files{"compose.yaml": "services:\n\tweb: {image: a}"}, "line 2 is indented with a tab")
+	wantError(t, files{"compose.yaml": "services:\n  web:\n    image:\u00a0a\n    user: b"}, "line 3 has a no-break space")
+}

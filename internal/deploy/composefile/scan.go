@@ -215,7 +215,7 @@ func parse(content []byte) (trees []any, err error) {
 		if err := decoder.Decode(&root); errors.Is(err, io.EOF) {
 			return trees, nil
 		} else if err != nil {
-			return nil, err
+			return nil, errors.Join(err, pastingMistake(string(content)))
 		}
 		if err := checkNodes(&root, &budget, 0); err != nil {
 			return nil, err
