@@ -39,9 +39,14 @@ func testVolumes(t *testing.T, s *swarm) {
 	// Only the engines know where this volume is: a service without replicas has no tasks.
 	s.docker(t, s.nodes[0].host, "service", "scale", "--detach", "idle=0")
 	s.createWithData(t, "several", "several", 3)
-	// This reader would not be placed there any more.
+	// Releases before 0.3.0 place a reader away from the data, too. An upgrade must leave it there.
+	place := "node.hostname=="
+	version := s.skep(t, s.nodes[0].Name, s.released, "version")
+	if strings.Contains(version, "0.1.0") || strings.Contains(version, "0.2.0") {
+		place = "node.hostname!="
+	}
 	s.docker(t, s.nodes[0].host, "service", "create", "--detach", "--no-resolve-image", "--name", "reader",
-		"--constraint", "node.hostname!="+homes["db.1"], "--mount", "src=db,dst=/data,ro", image, "tiny", "sleep")
+		"--constraint", place+homes["db.1"], "--mount", "src=db,dst=/data,ro", image, "tiny", "sleep")
 	s.places(t, 1, "reader")
 	before := s.waitForContainers(t, 8)
 	oldBackup := s.backup(t, s.released)
