@@ -24,11 +24,32 @@ func (p *planner) noteInterruptions() {
 		if s.Job || !s.Restart || s.Old == nil {
 			continue
 		}
+		if left := p.abandonedNetworks(want.Spec, s.Old); len(left) > 0 && p.runningReplicas(s.Old) > 0 {
+			s.Interrupts = true
+			p.note("service %s is interrupted: its new tasks do not reach old ones in %s. To prevent that, "+
+				"deploy once with both the old and the new networks", s.Name, list(left))
+		}
 		if text := p.interruption(want.Spec, s.Old); text != "" {
 			s.Interrupts = true
 			p.note("service %s is interrupted: %s", s.Name, text)
 		}
 	}
+}
+
+// abandonedNetworks returns the names of the networks of a deployed service if spec has none of them, as when
+// a network is renamed.
+func (p *planner) abandonedNetworks(spec swarm.ServiceSpec, deployed *swarm.Service) (names []string) {
+	for _, n := range p.have.Networks {
+		isTarget := func(a swarm.NetworkAttachmentConfig) bool { return a.Target == n.ID || a.Target == n.Name }
+		switch {
+		case n.Name == "host", !slices.ContainsFunc(deployed.Spec.TaskTemplate.Networks, isTarget):
+		case slices.ContainsFunc(spec.TaskTemplate.Networks, isTarget):
+			return nil
+		default:
+			names = append(names, n.Name)
+		}
+	}
+	return names
 }
 
 // interruption returns why the update to a spec interrupts a service and what prevents that, or "".

@@ -70,3 +70,12 @@ func TestNew_rollsSharedDataBackInTheOrderOfItsUpdates(t *testing.T) {
 		}
 	}
 }
+
+func TestNew_saysThatRenamingANetworkInterruptsItsServices(t *testing.T) {
+	in := func(networks string) string {
+		return web("expose: [80], networks: ["+networks+"]") + "\nnetworks: {old: , new: }"
+	}
+	m := newMachines(t, nil).want(in("old")).apply("n1")
+	m.want(in("new"), "do not reach old ones in shop_old")
+	m.want(in("old, new"), "!interrupted").apply("n1").want(in("new"), "!interrupted")
+}
