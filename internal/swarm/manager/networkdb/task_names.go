@@ -20,7 +20,7 @@ type networkName struct{ network, alias string }
 // lost a name. Tasks that are to stop do not count: on a node that is down, they would keep a name for days.
 func (b *networkState) countNames(t *swarmv1.Task, endpoints []endpoint, by int) (changed bool) {
 	service := t.GetServiceId()
-	if service == "" || len(endpoints) == 0 || !tasks.Wanted(t) {
+	if service == "" || len(endpoints) == 0 || !tasks.Kept(t) {
 		return false
 	}
 	names := b.taskNames[service]

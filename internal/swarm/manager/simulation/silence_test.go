@@ -29,7 +29,7 @@ func (r *invariants) checkSilence(view *store.View, old, t *swarmv1.Task) []stri
 	if !isGivenUp || !wasSilent || n == nil || global(t) || !tasks.Counts(s, t) {
 		return nil
 	}
-	if _, wasDisplaced := r.displaced[t.GetId()]; wasDisplaced || isDisplaced(view, old) {
+	if _, wasDisplaced := r.displaced[t.GetId()]; wasDisplaced || volumes.Displaced(view, old) {
 		return nil
 	}
 	for other := range view.Tasks.BySlot(t.GetServiceId(), t.GetSlot()) {

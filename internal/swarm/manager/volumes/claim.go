@@ -9,6 +9,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -85,11 +86,17 @@ func Displaced(v *store.View, t *swarmv1.Task) bool {
 			return false
 		}
 		_, wasBound := extension.NotesOf(t).Homes.Of(m.Name)
-		if m.Bound && extension.StopDeferred(t) && r.SeparateCopy(t.GetServiceAnnotations().GetName()) == nil {
-			wasBound = true // also without the note, it must not come back on data that is no longer current
-		}
+		// Tasks from before 0.3.0 lack that note. They must not come back with their node on an outdated copy either.
+		wasBound = wasBound || (extension.StopDeferred(t) && belongsAtHome(t, m, r))
 		isElsewhere := r.State == localvolume.Placed && Successor(v, r.Node.ID) != Successor(v, t.GetNodeId())
 		hasLostHome := wasBound && (isElsewhere || r.State == localvolume.GivenUp)
 		return hasLostHome || r.Displaces(t.GetNodeId()) || (m.Bound && !m.Writes && r.Displaces(r.Node.ID))
 	})
+}
+
+// belongsAtHome reports whether a task with the mount m is meant to use the current copy of its volume.
+func belongsAtHome(t *swarmv1.Task, m localvolume.Mount, r *localvolume.Record) bool {
+	service := t.GetServiceAnnotations()
+	mayLeave := skeplabel.VolumePolicyOf(service) == skeplabel.VolumeLeave
+	return m.Bound && !mayLeave && r.SeparateCopy(service.GetName()) == nil
 }
