@@ -3,6 +3,8 @@ package plan_test
 import (
 	"testing"
 
+	"github.com/moby/moby/api/types/network"
+
 	"github.com/skep/skep/internal/deploy/plan"
 )
 
@@ -73,9 +75,12 @@ func TestNew_rollsSharedDataBackInTheOrderOfItsUpdates(t *testing.T) {
 
 func TestNew_saysThatRenamingANetworkInterruptsItsServices(t *testing.T) {
 	in := func(networks string) string {
-		return web("expose: [80], networks: ["+networks+"]") + "\nnetworks: {old: , new: }"
+		return web("expose: [80], networks: ["+networks+"]") + "\nnetworks: {old: {external: true}, new: {external: true}}"
 	}
-	m := newMachines(t, nil).want(in("old")).apply("n1")
-	m.want(in("new"), "do not reach old ones in shop_old")
+	m := newMachines(t, nil)
+	for _, name := range []string{"old", "new"} {
+		m.Networks = append(m.Networks, network.Summary{Network: network.Network{ID: name, Name: name, Scope: "swarm"}})
+	}
+	m.want(in("old")).apply("n1").want(in("new"), "do not reach old ones in old")
 	m.want(in("old, new"), "!interrupted").apply("n1").want(in("new"), "!interrupted")
 }
