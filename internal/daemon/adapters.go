@@ -23,7 +23,9 @@ type describeFunc = func(context.Context) (*swarmv1.NodeDescription, error)
 // plugins returns what the managers need to know of the daemon's components: the labels that they support, a disk
 // that is nearly full, and the published ports that other programs use.
 func (d *nodeDaemon) plugins() []*swarmv1.PluginDescription {
-	all := extension.Capabilities{Publish: true, Compose: true, ReadSocket: true, History: true, OneOffs: true}.Plugins()
+	all := extension.Capabilities{
+		Publish: true, Compose: true, ReadSocket: true, History: true, OneOffs: true, Held: true,
+	}.Plugins()
 	if disk := d.diskStatus().Disk; disk != extension.DiskOK {
 		all = append(all, disk.Plugin())
 	}

@@ -900,8 +900,10 @@ type UpdateServiceRequest struct {
 	DeploymentId string `protobuf:"bytes,1000,opt,name=deployment_id,json=deploymentId,proto3" json:"deployment_id,omitempty"`
 	// Only skep has this field. The service loses its previous spec before the update, so that nothing returns to it.
 	DropPreviousSpec bool `protobuf:"varint,1001,opt,name=drop_previous_spec,json=dropPreviousSpec,proto3" json:"drop_previous_spec,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Only skep has this field. The update fails with ALREADY_EXISTS if it could end a job's run that has begun.
+	KeepRun       bool `protobuf:"varint,1002,opt,name=keep_run,json=keepRun,proto3" json:"keep_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateServiceRequest) Reset() {
@@ -976,6 +978,13 @@ func (x *UpdateServiceRequest) GetDropPreviousSpec() bool {
 	return false
 }
 
+func (x *UpdateServiceRequest) GetKeepRun() bool {
+	if x != nil {
+		return x.KeepRun
+	}
+	return false
+}
+
 type UpdateServiceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       *Service               `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -1021,8 +1030,10 @@ func (x *UpdateServiceResponse) GetService() *Service {
 }
 
 type RemoveServiceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ServiceId     string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ServiceId string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
+	// Only skep has this field; see UpdateServiceRequest. It also protects the service's one-offs.
+	KeepRun       bool `protobuf:"varint,1000,opt,name=keep_run,json=keepRun,proto3" json:"keep_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1062,6 +1073,13 @@ func (x *RemoveServiceRequest) GetServiceId() string {
 		return x.ServiceId
 	}
 	return ""
+}
+
+func (x *RemoveServiceRequest) GetKeepRun() bool {
+	if x != nil {
+		return x.KeepRun
+	}
+	return false
 }
 
 type RemoveServiceResponse struct {
@@ -4990,7 +5008,7 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12'\n" +
 	"\x0finsert_defaults\x18\x02 \x01(\bR\x0einsertDefaults\"K\n" +
 	"\x12GetServiceResponse\x125\n" +
-	"\aservice\x18\x01 \x01(\v2\x1b.docker.swarmkit.v1.ServiceR\aservice\"\xf8\x02\n" +
+	"\aservice\x18\x01 \x01(\v2\x1b.docker.swarmkit.v1.ServiceR\aservice\"\x94\x03\n" +
 	"\x14UpdateServiceRequest\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12D\n" +
@@ -4998,15 +5016,17 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"\x04spec\x18\x03 \x01(\v2\x1f.docker.swarmkit.v1.ServiceSpecR\x04spec\x12M\n" +
 	"\brollback\x18\x04 \x01(\x0e21.docker.swarmkit.v1.UpdateServiceRequest.RollbackR\brollback\x12$\n" +
 	"\rdeployment_id\x18\xe8\a \x01(\tR\fdeploymentId\x12-\n" +
-	"\x12drop_previous_spec\x18\xe9\a \x01(\bR\x10dropPreviousSpec\"\"\n" +
+	"\x12drop_previous_spec\x18\xe9\a \x01(\bR\x10dropPreviousSpec\x12\x1a\n" +
+	"\bkeep_run\x18\xea\a \x01(\bR\akeepRun\"\"\n" +
 	"\bRollback\x12\b\n" +
 	"\x04NONE\x10\x00\x12\f\n" +
 	"\bPREVIOUS\x10\x01\"N\n" +
 	"\x15UpdateServiceResponse\x125\n" +
-	"\aservice\x18\x01 \x01(\v2\x1b.docker.swarmkit.v1.ServiceR\aservice\"5\n" +
+	"\aservice\x18\x01 \x01(\v2\x1b.docker.swarmkit.v1.ServiceR\aservice\"Q\n" +
 	"\x14RemoveServiceRequest\x12\x1d\n" +
 	"\n" +
-	"service_id\x18\x01 \x01(\tR\tserviceId\"\x17\n" +
+	"service_id\x18\x01 \x01(\tR\tserviceId\x12\x1a\n" +
+	"\bkeep_run\x18\xe8\a \x01(\bR\akeepRun\"\x17\n" +
 	"\x15RemoveServiceResponse\"\x9a\x03\n" +
 	"\x13ListServicesRequest\x12I\n" +
 	"\afilters\x18\x01 \x01(\v2/.docker.swarmkit.v1.ListServicesRequest.FiltersR\afilters\x12$\n" +

@@ -14,7 +14,7 @@ var notLabels = []string{
 	"skep.patience", "skep.room", "skep.stopped", "skep.succeeds", "skep.unstarted",
 	"skep.address", "skep.carrier", "skep.subnet", "skep.vni",
 	"skep.sock", "skep.directory", "skep.homes", "skep.left", "skep.drained", "skep.anonymous", "skep.content",
-	"skep.backup", "skep.container", "skep.deploy", "skep.users", "skep.volume", "skep.volumes", "skep.writer",
+	"skep.backup", "skep.container", "skep.deploy", "skep.deploy-ticket", "skep.users", "skep.volume", "skep.volumes", "skep.writer",
 }
 
 func TestLabels_areAllInTheTable(t *testing.T) {

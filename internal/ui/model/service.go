@@ -149,6 +149,9 @@ func (c *cluster) fullService(s *serviceState) *Service {
 	var worst problem
 	worst, s.expires = problemOf(&out, states, time.Now())
 	out.Problem, out.Pending = worst.reason, worst.pending
+	if out.Labels[skeplabel.HeldLabel] != "" {
+		out.Problem, out.Pending = "its deploy has not started it yet; if that has ended, deploy again", true
+	}
 	if out.Update != nil {
 		update := *out.Update
 		update.count(&out, states)

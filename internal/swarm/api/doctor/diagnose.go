@@ -271,6 +271,11 @@ func (d *diagnosis) checkFlags() {
 }
 
 func (d *diagnosis) checkService(s Service) {
+	if s.Held {
+		d.note(finding.Replicas, "", fmt.Sprintf("Service %s was created by a deploy that has not started it yet.", s.Name),
+			"If that deploy has ended, run skep deploy again.")
+		return
+	}
 	tasks := "docker service ps --no-trunc " + s.Name
 	if s.Paused {
 		d.note(finding.Replicas, "", fmt.Sprintf("The update of service %s is paused.", s.Name),

@@ -71,6 +71,7 @@ type Service struct {
 	// Pending and Failed count tasks by their reasons, as the metrics do.
 	Pending, Failed map[string]int
 	Job, Paused     bool // Paused is about its update
+	Held            bool // see skeplabel.HeldLabel
 }
 
 // Member is a node as the store has it, and its answer.

@@ -21,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -157,7 +158,7 @@ func servicesOf(v *store.View, now time.Time) []Service {
 		s := byName[c.Name]
 		all = append(all, Service{
 			Name: c.Name, Desired: c.Desired, Running: c.Running, Starting: starting[s.GetId()],
-			Pending: c.Pending, Failed: c.Failed, Job: tasks.IsJob(s),
+			Pending: c.Pending, Failed: c.Failed, Job: tasks.IsJob(s), Held: skeplabel.IsHeld(s.GetSpec()),
 			Paused: swarmv1.UpdatePaused(s), OutOfRestarts: c.OutOfRestarts, Exited: c.Exited,
 		})
 	}

@@ -139,8 +139,7 @@ func (h *stackHistory) begin(w http.ResponseWriter, r *http.Request) error {
 		Time: time.Now().UTC(), User: userName(h.ctx), Outcome: history.Unfinished,
 		Restores: given.Restores, Changes: given.Changes,
 	}}
-	kind := &swarmv1.CreateExtensionRequest{Annotations: &swarmv1.Annotations{Name: history.Kind}}
-	if _, err := h.control.CreateExtension(h.ctx, kind); err != nil && status.Code(err) != codes.AlreadyExists {
+	if err := h.registerKind(history.Kind); err != nil {
 		return err
 	}
 	err := h.create(record)
@@ -243,10 +242,27 @@ func (h *stackHistory) trim(current *history.Record) error {
 		if !isOrphan && !slices.Contains(expired, record.Number) {
 			continue
 		}
-		_, err := h.control.RemoveResource(h.ctx, &swarmv1.RemoveResourceRequest{ResourceId: record.Resource.GetId()})
-		if err != nil && status.Code(err) != codes.NotFound {
+		if err := h.removeResource(record.Resource); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// registerKind allows resources of a kind. The kind may exist already.
+func (h *stackHistory) registerKind(kind string) error {
+	_, err := h.control.CreateExtension(h.ctx, &swarmv1.CreateExtensionRequest{Annotations: &swarmv1.Annotations{Name: kind}})
+	if status.Code(err) == codes.AlreadyExists {
+		return nil
+	}
+	return err
+}
+
+// removeResource removes a resource, which may be gone already.
+func (h *stackHistory) removeResource(r *swarmv1.Resource) error {
+	_, err := h.control.RemoveResource(h.ctx, &swarmv1.RemoveResourceRequest{ResourceId: r.GetId()})
+	if status.Code(err) == codes.NotFound {
+		return nil
+	}
+	return err
 }

@@ -57,6 +57,7 @@ func Owns(path string) bool {
 func (s *Router) Routes() []dockerapi.Route {
 	const get, post, remove = http.MethodGet, http.MethodPost, http.MethodDelete
 	const deploys = history.StacksPath + "/{stack}/deploys"
+	const queue = history.StacksPath + "/{stack}/queue"
 	secrets, configs := since(apiversion.Version{Major: 1, Minor: 25}), since(apiversion.Version{Major: 1, Minor: 30})
 	return []dockerapi.Route{
 		{Method: post, Path: "/swarm/init", Handler: s.initSwarm},
@@ -112,6 +113,9 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: post, Path: deploys, Handler: s.withHistory((*stackHistory).begin)},
 		{Method: get, Path: deploys + "/{id}", Handler: s.withHistory((*stackHistory).release)},
 		{Method: post, Path: deploys + "/{id}", Handler: s.withHistory((*stackHistory).end)},
+		{Method: post, Path: queue, Handler: s.withHistory((*stackHistory).enqueue)},
+		{Method: http.MethodPut, Path: queue + "/{id}", Handler: s.withHistory((*stackHistory).keepQueued)},
+		{Method: remove, Path: queue + "/{id}", Handler: s.withHistory((*stackHistory).dequeue)},
 
 		{Method: get, Path: users.Path, Handler: s.forAdmins(listUsers)},
 		{Method: post, Path: users.Path, Handler: s.forAdmins(s.addUser)},

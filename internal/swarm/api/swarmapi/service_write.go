@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -130,6 +131,7 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 	}
 	request := &swarmv1.UpdateServiceRequest{
 		ServiceId: service.GetId(), ServiceVersion: version, Spec: service.GetSpec(), DeploymentId: dockerapi.Deployment(r),
+		KeepRun: dockerapi.Bool(r, history.KeepRunParameter),
 	}
 	var warnings []string
 	switch given := r.URL.Query().Get("rollback"); given {

@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
+	"github.com/skep/skep/internal/swarm/model/history"
 )
 
 func listServices(c call, w http.ResponseWriter, r *http.Request) error {
@@ -149,11 +150,13 @@ func inspectService(c call, w http.ResponseWriter, r *http.Request) error {
 	return dockerapi.WriteJSON(w, http.StatusOK, convert.ServiceForVersion(dockerapi.VersionOf(r), convert.Service(service), len(service.GetSpec().GetNetworks()) > 0))
 }
 
-func removeService(c call, _ http.ResponseWriter, _ *http.Request) error {
+func removeService(c call, _ http.ResponseWriter, r *http.Request) error {
 	service, err := findService(c)
 	if err != nil {
 		return err
 	}
-	_, err = c.control.RemoveService(c.ctx, &swarmv1.RemoveServiceRequest{ServiceId: service.GetId()})
+	_, err = c.control.RemoveService(c.ctx, &swarmv1.RemoveServiceRequest{
+		ServiceId: service.GetId(), KeepRun: dockerapi.Bool(r, history.KeepRunParameter),
+	})
 	return err
 }

@@ -37,9 +37,10 @@ func viewer() *access.User {
 
 // manager is the API of a manager with a real store and fake engines. It implements the interfaces of both.
 type manager struct {
-	t     *testing.T
-	node  *swarmtest.Node
-	proxy *engineproxy.Proxy
+	t      *testing.T
+	node   *swarmtest.Node
+	proxy  *engineproxy.Proxy
+	engine *httptest.Server
 
 	containers map[string]*swarmv1.Task // by name and by ID, which is "id-" and the name
 	volumes    []scope.Volume
@@ -53,11 +54,11 @@ type manager struct {
 func newManager(t *testing.T) *manager {
 	t.Helper()
 	m := &manager{t: t, node: swarmtest.New(t), containers: map[string]*swarmv1.Task{}, answers: map[string]string{}}
-	engine := httptest.NewServer(m)
-	t.Cleanup(engine.Close)
+	m.engine = httptest.NewServer(m)
+	t.Cleanup(m.engine.Close)
 	var err error
 	m.proxy, err = engineproxy.New(engineproxy.Config{
-		Engine: "tcp://" + engine.Listener.Addr().String(), Node: m.node, SwarmEngine: m, UserEngines: m,
+		Engine: "tcp://" + m.engine.Listener.Addr().String(), Node: m.node, SwarmEngine: m, UserEngines: m,
 	})
 	if err != nil {
 		t.Fatal(err)

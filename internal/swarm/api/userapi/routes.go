@@ -33,6 +33,7 @@ func (a *API) allowedRoutes() []route {
 		put, remove              = http.MethodPut, http.MethodDelete
 		reader, viewer, deployer = access.Reader, access.Viewer, access.Deployer
 		deploys                  = history.StacksPath + "/{stack}/deploys"
+		queue                    = history.StacksPath + "/{stack}/queue"
 		container                = "/containers/{name:.*}"
 	)
 	var all []route
@@ -58,7 +59,9 @@ func (a *API) allowedRoutes() []route {
 	// These check the stack themselves.
 	allow(viewer, a.pass, get, deploys)
 	allow(deployer, a.pass, get, deploys+"/{id}")
-	allow(deployer, a.pass, post, deploys, deploys+"/{id}")
+	allow(deployer, a.pass, post, deploys, deploys+"/{id}", queue)
+	allow(deployer, a.pass, put, queue+"/{id}")
+	allow(deployer, a.pass, remove, queue+"/{id}")
 	allow(deployer, a.runOneOff, post, "/services/{name}"+oneoff.RunSuffix, "/services/{name}"+oneoff.StartSuffix)
 
 	allow(reader, a.info, get, "/info")

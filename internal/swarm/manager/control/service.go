@@ -122,7 +122,13 @@ func (s *Server) RemoveService(ctx context.Context, req *swarmv1.RemoveServiceRe
 			return err
 		}
 		stack = service.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]
-		for _, job := range tx.Services.OneOffsOf(service.GetSpec().GetAnnotations().GetName()) {
+		oneOffs := tx.Services.OneOffsOf(service.GetSpec().GetAnnotations().GetName())
+		if req.GetKeepRun() {
+			if err := cmp.Or(checkNoRun(tx.View, service), checkNoRun(tx.View, oneOffs...)); err != nil {
+				return err
+			}
+		}
+		for _, job := range oneOffs {
 			if err := tx.Delete(job); err != nil {
 				return err
 			}

@@ -31,7 +31,7 @@ func setPrevious(view *store.View, service, old *swarmv1.Service) {
 
 // setPreviousIfWorking is setPrevious for a change that is known to belong to another deployment.
 func setPreviousIfWorking(view *store.View, service, old *swarmv1.Service) {
-	if hasFailedEverywhere(view, old) || startorder.HoldsBack(view, old, time.Now()) {
+	if skeplabel.IsHeld(old.GetSpec()) || hasFailedEverywhere(view, old) || startorder.HoldsBack(view, old, time.Now()) {
 		return
 	}
 	service.PreviousSpec, service.PreviousSpecVersion = old.GetSpec(), old.GetSpecVersion()

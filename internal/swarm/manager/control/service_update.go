@@ -72,6 +72,11 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 			isRollback := req.GetRollback() == swarmv1.UpdateServiceRequest_PREVIOUS
 			service.JobStatus = nextJobStatus(tx.View, old, service.GetSpec(), isRollback)
 		}
+		if req.GetKeepRun() && mayEndRun(old, service) {
+			if err := checkNoRun(tx.View, old); err != nil {
+				return err
+			}
+		}
 		if needsNoAllocation(service) {
 			service.Endpoint = &swarmv1.Endpoint{Spec: service.GetSpec().GetEndpoint()}
 		}

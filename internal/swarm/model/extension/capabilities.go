@@ -34,6 +34,8 @@ type Capabilities struct {
 	ReadSocket bool
 	// History is set if the node, as the leader, keeps what the histories of stacks need.
 	History bool
+	// Held is set if the node, as the leader, supports skeplabel.HeldLabel. Other leaders would start the service.
+	Held bool
 	// MovesVolumes is set if managers can copy volumes from and to the node.
 	MovesVolumes bool
 	// Networks is set if the node has skep's overlay networks. The fields below are empty without it.
@@ -99,6 +101,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.Compose = true
 	case kind == pluginServiceLabel && name == skeplabel.OneOff:
 		c.OneOffs = true
+	case kind == pluginServiceLabel && name == skeplabel.HeldLabel:
+		c.Held = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketCluster:
 		c.Socket = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketRead:
@@ -135,6 +139,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.Publish, pluginServiceLabel, skeplabel.Publish)
 	add(c.Compose, pluginServiceLabel, skeplabel.Compose)
 	add(c.OneOffs, pluginServiceLabel, skeplabel.OneOff)
+	add(c.Held, pluginServiceLabel, skeplabel.HeldLabel)
 	add(c.Socket, pluginTaskSocket, skeplabel.SocketCluster)
 	add(c.ReadSocket, pluginTaskSocket, skeplabel.SocketRead)
 	add(c.History, pluginHistory, "skep")

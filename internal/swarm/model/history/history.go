@@ -18,6 +18,9 @@ const (
 	// ImageParameter has the number of a deploy in a request that creates or updates a service. The name of the
 	// service's image then means what it did in that deploy.
 	ImageParameter = "imageOfDeploy"
+	// KeepRunParameter is 1 in a request that updates or removes a service, and must not end a job's run that has
+	// begun. The status is 409 while it could.
+	KeepRunParameter = "keepRun"
 	// Length is the number of deploys that are kept; see [History.Expired].
 	Length = 5
 )

@@ -166,6 +166,9 @@ func Reconcile(in Input) Plan {
 		p.plan.Updating = p.update.stage == inProgress
 		return *p.plan
 	}
+	if skeplabel.IsHeld(in.Service.GetSpec()) {
+		return *p.plan
+	}
 	slots := p.groupBySlot()
 	var superseded bool
 	if p.job {
