@@ -18,8 +18,7 @@ func confirm(cmd *cobra.Command, warning string) error {
 	if _, err := fmt.Fprintln(cmd.OutOrStdout(), warning); err != nil {
 		return err
 	}
-	in, isFile := cmd.InOrStdin().(*os.File)
-	if !isFile || !term.IsTerminal(int(in.Fd())) {
+	if !canAsk(cmd) {
 		return nil
 	}
 	// The output may go to a file, and the user has to see the question.
@@ -27,7 +26,7 @@ func confirm(cmd *cobra.Command, warning string) error {
 	answer := make(chan string, 1)
 	// A read from a terminal cannot be interrupted. After a signal, it ends with the program.
 	go func() {
-		line, _ := bufio.NewReader(in).ReadString('\n') // the end of the input means no
+		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n') // the end of the input means no
 		answer <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {
@@ -38,4 +37,10 @@ func confirm(cmd *cobra.Command, warning string) error {
 	case <-cmd.Context().Done():
 	}
 	return errDeclined
+}
+
+// canAsk reports whether the input is a terminal.
+func canAsk(cmd *cobra.Command) bool {
+	in, isFile := cmd.InOrStdin().(*os.File)
+	return isFile && term.IsTerminal(int(in.Fd()))
 }

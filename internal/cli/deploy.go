@@ -38,7 +38,8 @@ func newDeployCommand() *cobra.Command {
 		Long: `Deploy a Compose file as a stack: plan, apply, and wait.
 
 The command reads the files as docker compose does, shows what would change, and asks if
-its input is a terminal. It ends when all services run, or with the cause of a failure.
+its input is a terminal. It waits for earlier deploys of the stack, and ends when the
+services that it changes or needs run, or with the cause of a failure.
 Without STACK, the stack has the name of the project.
 
 ` + APIHelp,
@@ -103,6 +104,7 @@ func (f *deployFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer f.config.API.Close()
+	f.config.Unattended = f.yes || !canAsk(cmd)
 	d, err := deploy.Prepare(ctx, f.config, project)
 	if err != nil {
 		return err
@@ -137,10 +139,17 @@ func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment, endpoin
 	case err != nil || f.dryRun:
 		return err
 	}
-	if err := d.Apply(ctx); err != nil {
-		return err
+	err = d.Apply(ctx)
+	switch {
+	case errors.Is(err, deploy.ErrPlanChanged):
+		fmt.Fprintln(out, "The stack has changed meanwhile.")
+		return f.carryOut(cmd, d, endpoint)
+	case err != nil:
+	case len(d.Broken) > 0:
+		_, err = fmt.Fprintf(out, "The stack %s runs, except for %s.\n", d.Plan.Stack, strings.Join(d.Broken, ", "))
+	default:
+		_, err = fmt.Fprintf(out, "The stack %s runs.\n", d.Plan.Stack)
 	}
-	_, err = fmt.Fprintf(out, "The stack %s runs.\n", d.Plan.Stack)
 	return err
 }
 

@@ -59,6 +59,7 @@ func (f *rollbackFlags) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	f.config.API, f.config.Progress = c.docker, cmd.OutOrStdout()
+	f.config.Unattended = f.yes || !canAsk(cmd)
 	d, err := deploy.PrepareRollback(cmd.Context(), f.config, name, f.to)
 	if err != nil {
 		return err

@@ -21,9 +21,14 @@ import (
 // removalTime is how long a network may stay in use after its last service was removed.
 const removalTime = time.Minute
 
-// Apply carries the plan out, and returns when all services of the stack run. After an error, another deploy
-// continues from what the swarm has then.
-func (d *Deployment) Apply(ctx context.Context) error {
+// Apply waits for earlier deploys of the stack, carries the plan out, and returns when the services that it changes or
+// needs run. After an error, another deploy continues from what the swarm has then.
+func (d *Deployment) Apply(ctx context.Context) error { return d.inTurn(ctx, d.apply) }
+
+func (d *Deployment) apply(ctx context.Context) error {
+	if err := d.refreshPlan(ctx); err != nil {
+		return err
+	}
 	for _, b := range d.stack.Builds {
 		if err := d.provideImage(ctx, b); err != nil {
 			return fmt.Errorf("%w; the stack was not changed", err)
@@ -50,6 +55,9 @@ func (d *Deployment) change(ctx context.Context) (history.Outcome, error) {
 			return err
 		}
 		if err := d.createObjects(ctx); err != nil {
+			return err
+		}
+		if err := forward.createHeld(ctx); err != nil {
 			return err
 		}
 		return forward.run(ctx)
@@ -160,14 +168,14 @@ func (d *Deployment) createContent(ctx context.Context, c plan.Content) (id stri
 
 // removeObjects removes what the plan prunes. It comes last, because a rollback could not undo it.
 func (d *Deployment) removeObjects(ctx context.Context) error {
+	prune := &rollout{Deployment: d}
 	for _, s := range d.Plan.Services {
-		if s.Action != plan.Remove {
-			continue
+		if s.Action == plan.Remove {
+			prune.steps = append(prune.steps, &step{Service: s, change: d.remove, stopsTasks: true})
 		}
-		if _, err := d.api.ServiceRemove(ctx, s.Old.ID, client.ServiceRemoveOptions{}); err != nil {
-			return fmt.Errorf("remove service %s: %w", s.Name, err)
-		}
-		d.printf("%s: removed", s.Name)
+	}
+	if err := prune.run(ctx); err != nil {
+		return fmt.Errorf("the release runs, but the prune is not complete: %w", err)
 	}
 	for _, c := range d.Plan.Contents {
 		if c.Action != plan.Remove {

@@ -16,19 +16,27 @@ import (
 
 	"github.com/skep/skep/internal/deploy/build"
 	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // deploymentAt returns a deployment with an empty plan, whose API is a handler.
 func deploymentAt(t *testing.T, handler http.HandlerFunc) *Deployment {
 	t.Helper()
-	server := httptest.NewServer(http.StripPrefix("/v1.44", handler))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.URL.Path = strings.TrimPrefix(r.URL.Path, "/v1.44")
+		handler(w, r)
+	}))
 	t.Cleanup(server.Close)
 	api, err := client.New(client.WithHost("tcp://"+server.Listener.Addr().String()), client.WithAPIVersion("1.44"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Deployment{api: api, Plan: &plan.Plan{}, cfg: Config{Progress: io.Discard}}
+	return &Deployment{
+		api: api, raw: dockerhost.RawClient(api), Plan: &plan.Plan{}, cfg: Config{Progress: io.Discard},
+		stack: &stack.Stack{Name: "shop"}, state: &plan.State{Target: stack.Target{Skep: true}},
+	}
 }
 
 func TestRenewLogins_updatesTheServicesThatAnUpdateLeavesAsTheyAre(t *testing.T) {
@@ -98,9 +106,9 @@ func TestProvideImage_givesAnEarlierBuildItsTagsBack(t *testing.T) {
 	}
 }
 
-func TestCheckBuild_replacesAnImageThatOnlyALostNodeHas(t *testing.T) {
+func TestCheckBuild_replacesAnImageThatIsLost(t *testing.T) {
 	for status, want := range map[int][]string{
-		http.StatusServiceUnavailable: {"web"}, http.StatusNotFound: nil,
+		http.StatusServiceUnavailable: {"web"}, http.StatusNotFound: {"web"},
 	} {
 		d := deploymentAt(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no", status) })
 		check, err := d.checkBuild(t.Context(), "web:skep-1", []swarm.Service{{ID: "web"}})
@@ -121,5 +129,29 @@ func TestCheckBuild_waitsForTheManagerToFindACopy(t *testing.T) {
 	d.silence = holderSilence
 	if check, err := d.checkBuild(t.Context(), "web:skep-1", nil); err != nil || !check.Found {
 		t.Errorf("got %+v, %v, want the image to be found", check, err)
+	}
+}
+
+func TestCheckBuild_comparesTheIDOfAnImageThatExists(t *testing.T) {
+	d := deploymentAt(t, func(w http.ResponseWriter, r *http.Request) {
+		_ = json.NewEncoder(w).Encode(map[string]any{"Outdated": r.URL.Query()["service"]})
+	})
+	check, err := d.checkBuild(t.Context(), "web:skep-1", []swarm.Service{{ID: "web"}})
+	if err != nil || !check.Found || !slices.Equal(check.Outdated, []string{"web"}) {
+		t.Errorf("got %+v, %v, want an outdated service and no build", check, err)
+	}
+}
+
+func TestInTurn_goesOnOnlyIfTheManagerHasNoQueue(t *testing.T) {
+	for status, want := range map[int]bool{403: true, 404: true, 501: true, 503: false} {
+		d := deploymentAt(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })
+		called := false
+		err := d.inTurn(t.Context(), func(context.Context) error {
+			called = true
+			return nil
+		})
+		if called != want || (err == nil) != want {
+			t.Errorf("with status %d: got %v, and it has deployed: %t", status, err, called)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
+	"slices"
 	"strconv"
 
 	"github.com/containerd/errdefs"
@@ -49,8 +50,33 @@ func (d *Deployment) update(ctx context.Context, s *step) (progress.Change, erro
 			return nil, errors.New("another client has changed it since the plan was made; deploy again")
 		}
 		s.sent = true
-		return &serviceUpdate{spec: s.Spec, login: login, restores: d.Plan.Restores != 0}, nil
+		return &serviceUpdate{spec: s.Spec, login: login, restores: d.Plan.Restores}, nil
 	})
+}
+
+// remove removes a service. Its step is done at once.
+func (d *Deployment) remove(ctx context.Context, s *step) (progress.Change, error) {
+	ref := s.Name
+	if s.Old != nil {
+		ref = s.Old.ID
+	}
+	route := "/v" + d.api.ClientVersion() + "/services/" + url.PathEscape(ref) + "?" + history.KeepRunParameter + "=1"
+	if err := d.send(ctx, http.MethodDelete, route, http.NoBody, nil); err != nil && !errdefs.IsNotFound(err) {
+		return 0, asRunInProgress(err)
+	}
+	d.printf("%s: removed", s.Name)
+	s.status.State = progress.Done
+	return progress.RolledBack, nil
+}
+
+var errRunInProgress = errors.New("waits for the end of a run")
+
+// asRunInProgress adds errRunInProgress to the managers' refusal of a request with history.KeepRunParameter.
+func asRunInProgress(err error) error {
+	if errdefs.IsConflict(err) {
+		return fmt.Errorf("%w: %w", errRunInProgress, err)
+	}
+	return err
 }
 
 // renewLogins stores the user's logins with the services as they are. Those that the plan keeps need them for their
@@ -107,13 +133,7 @@ func isUnchanged(was, now swarm.ServiceSpec) bool {
 func (d *Deployment) undo(ctx context.Context, s *step) (progress.Change, error) {
 	switch {
 	case s.Action == plan.Create:
-		_, err := d.api.ServiceRemove(ctx, s.Name, client.ServiceRemoveOptions{})
-		if err != nil && !errdefs.IsNotFound(err) {
-			return 0, err
-		}
-		d.printf("%s: removed", s.Name)
-		s.status.State = progress.Done
-		return progress.RolledBack, nil
+		return d.remove(ctx, s)
 	case s.Job && s.Old.Spec.Labels[skeplabel.Schedule] == "":
 		d.printf("%s: stays, since a rollback would run its previous version again", s.Name)
 		s.status.State = progress.Done
@@ -160,13 +180,13 @@ func (d *Deployment) updateLatest(
 type serviceUpdate struct {
 	spec            swarm.ServiceSpec
 	login, rollback string
-	// restores is set if the spec is from the history.
-	restores bool
+	// restores is the number of the deploy in the history that has the spec, or else 0.
+	restores int
 }
 
 func (d *Deployment) createService(ctx context.Context, spec swarm.ServiceSpec, login string) (warnings []string, _ error) {
 	if d.Plan.Restores != 0 {
-		return d.restoreService(ctx, "/services/create", url.Values{}, spec, login)
+		return d.postService(ctx, "/services/create", url.Values{}, &serviceUpdate{spec: spec, login: login, restores: d.Plan.Restores})
 	}
 	made, err := d.api.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec, EncodedRegistryAuth: login})
 	return made.Warnings, err
@@ -175,29 +195,33 @@ func (d *Deployment) createService(ctx context.Context, spec swarm.ServiceSpec, 
 func (d *Deployment) updateService(
 	ctx context.Context, id string, version swarm.Version, u *serviceUpdate,
 ) (warnings []string, _ error) {
-	if u.restores {
-		return d.restoreService(ctx, "/services/"+id+"/update", url.Values{"version": {version.String()}}, u.spec, u.login)
+	if u.restores != 0 || stack.IsJob(u.spec) {
+		query := url.Values{"version": {version.String()}, "rollback": {u.rollback}, history.KeepRunParameter: {"1"}}
+		warnings, err := d.postService(ctx, "/services/"+id+"/update", query, u)
+		return warnings, asRunInProgress(err)
 	}
 	options := client.ServiceUpdateOptions{Version: version, Spec: u.spec, EncodedRegistryAuth: u.login, Rollback: u.rollback}
 	answer, err := d.api.ServiceUpdate(ctx, id, options)
 	return answer.Warnings, err
 }
 
-// restoreService sends a spec to one of Docker's routes with history.ImageParameter, which Docker's client cannot add.
-func (d *Deployment) restoreService(
-	ctx context.Context, route string, query url.Values, spec swarm.ServiceSpec, login string,
+// postService sends a spec to one of Docker's routes with skep's parameters, which Docker's client cannot add.
+func (d *Deployment) postService(
+	ctx context.Context, route string, query url.Values, u *serviceUpdate,
 ) (warnings []string, _ error) {
-	body, err := json.Marshal(spec)
+	body, err := json.Marshal(u.spec)
 	if err != nil {
 		return nil, err
 	}
-	query.Set(history.ImageParameter, strconv.Itoa(d.Plan.Restores))
+	if u.restores != 0 {
+		query.Set(history.ImageParameter, strconv.Itoa(u.restores))
+	}
 	address := "http://skep/v" + d.api.ClientVersion() + route + "?" + query.Encode()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
-	request.Header.Set("X-Registry-Auth", login)
+	request.Header.Set("X-Registry-Auth", u.login)
 	var answer struct{ Warnings []string }
 	err = d.ask(request, &answer)
 	return answer.Warnings, err
@@ -205,6 +229,9 @@ func (d *Deployment) restoreService(
 
 func (d *Deployment) warn(s *step, warnings []string) {
 	for _, warning := range warnings {
-		d.printf("%s: warning: %s", s.Name, warning)
+		if !slices.Contains(s.warned, warning) {
+			s.warned = append(s.warned, warning)
+			d.printf("%s: warning: %s", s.Name, warning)
+		}
 	}
 }

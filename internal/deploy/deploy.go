@@ -49,7 +49,10 @@ type Config struct {
 	Prune bool
 	// Rollback undoes the changes of services after a failure.
 	Rollback bool
-	// Timeout limits the changes and the wait for the services, and again a rollback.
+	// Unattended is set if no user approves the plan. Apply then goes on with a new plan; see [ErrPlanChanged].
+	Unattended bool
+	// Timeout limits each of these: the wait for earlier deploys, the changes with the wait for the services, a
+	// rollback, and a prune.
 	Timeout time.Duration
 	// Progress gets lines for people.
 	Progress io.Writer
@@ -57,7 +60,10 @@ type Config struct {
 
 // Deployment is a plan that can be carried out.
 type Deployment struct {
-	Plan    *plan.Plan
+	Plan *plan.Plan
+	// Broken has the services that do not work after Apply has succeeded. The deploy has neither changed nor needed them.
+	Broken []string
+
 	cfg     Config
 	api     *client.Client
 	raw     *http.Client
@@ -136,7 +142,7 @@ func (d *Deployment) send(ctx context.Context, method, route string, body io.Rea
 	return d.ask(request, into)
 }
 
-// ask sends a request that skep adds to Docker's API, and decodes the response.
+// ask sends a request that skep adds to Docker's API, and decodes the response unless into is nil.
 func (d *Deployment) ask(request *http.Request, into any) error {
 	if request.Method == http.MethodPost {
 		request.Header.Set("Content-Type", "application/json")
@@ -148,6 +154,9 @@ func (d *Deployment) ask(request *http.Request, into any) error {
 	defer response.Body.Close()
 	decoder := json.NewDecoder(io.LimitReader(response.Body, maxResponse))
 	if response.StatusCode == http.StatusOK || response.StatusCode == http.StatusCreated {
+		if into == nil {
+			return nil
+		}
 		return decoder.Decode(into)
 	}
 	var refusal struct{ Message string }

@@ -24,11 +24,16 @@ const (
 )
 
 // report shows the last failed task of each service, also if the service has recovered. After a timeout, it also
-// shows tasks that are not ready. After a success, it warns of old tasks that still run.
+// shows tasks that are not ready. After a success, it warns of old tasks that still run. It warns of the bystanders that do
+// not work, and records them in Broken.
 func (r *rollout) report(ctx context.Context, hasFailed bool) {
-	isFailed := func(s *step) bool { return s.status.State == progress.Failed }
+	isFailed := func(s *step) bool { return !s.bystander && s.status.State == progress.Failed }
 	hasTimedOut := hasFailed && !slices.ContainsFunc(r.steps, isFailed)
 	for _, s := range r.steps {
+		if s.bystander {
+			r.reportBystander(s)
+			continue
+		}
 		if n := s.status.Stopping; n > 0 && !hasFailed {
 			r.printf("Warning: old tasks of %s still run (%d stopping); see docker service ps %[1]s", s.Name, n)
 		}
@@ -50,6 +55,22 @@ func (r *rollout) report(ctx context.Context, hasFailed bool) {
 		}
 		r.printf("")
 	}
+}
+
+func (r *rollout) reportBystander(s *step) {
+	text := s.status.Text
+	switch task := s.status.Culprit; {
+	case s.status.State == progress.Done:
+		return
+	case task != nil:
+		text = "a task has ended: " + cmp.Or(task.Status.Err, task.Status.Message)
+	case s.Stopped && s.tracker == nil:
+		text = "a replica has stopped"
+	case s.status.State == progress.Ready, s.tracker == nil:
+		return
+	}
+	r.Broken = append(r.Broken, s.Name)
+	r.printf("Warning: %s is not ready (%s), but this deploy does not depend on it; see docker service ps %[1]s", s.Name, text)
 }
 
 func hasStarted(task *swarm.Task) bool {

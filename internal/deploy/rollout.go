@@ -36,6 +36,12 @@ type step struct {
 	after []*step
 	// change sends the change. It is nil if the step only waits.
 	change func(context.Context, *step) (progress.Change, error)
+	// stopsTasks is set if the change stops the tasks that the service has.
+	stopsTasks bool
+	// bystander is set if a failure of the service is only a warning; see markBystanders.
+	bystander bool
+	// warned has the managers' warnings that were printed.
+	warned []string
 	// sent is set once the swarm may have got the change.
 	sent    bool
 	tracker *progress.Tracker // nil before the step has begun
@@ -49,14 +55,13 @@ func (d *Deployment) newRollout() *rollout {
 	byName := map[string]*step{}
 	for _, planned := range d.Plan.Services {
 		s := &step{Service: planned}
-		switch planned.Action {
-		case plan.Remove:
+		switch {
+		case planned.Action == plan.Remove:
 			continue
-		case plan.Create:
+		case planned.Old == nil:
 			s.change = d.create
-		case plan.Update, plan.Retry:
-			s.change = d.update
-		case plan.Keep:
+		case planned.Action != plan.Keep:
+			s.change, s.stopsTasks = d.update, planned.Restart || planned.Manual
 		}
 		for _, name := range planned.After {
 			s.after = append(s.after, byName[name])
@@ -64,6 +69,7 @@ func (d *Deployment) newRollout() *rollout {
 		byName[s.Name] = s
 		r.steps = append(r.steps, s)
 	}
+	r.markBystanders()
 	return r
 }
 
@@ -71,13 +77,16 @@ func (r *rollout) hasChangedAny() bool {
 	return slices.ContainsFunc(r.steps, func(s *step) bool { return s.sent })
 }
 
-// reversed returns the rollout that undoes r. Its steps wait for nothing: an old version of a service may need that
+// reversed returns the rollout that undoes r. Its steps have no order: an old version of a service may need that
 // of its database to become ready, or the other way round.
 func (r *rollout) reversed() *rollout {
 	back := &rollout{Deployment: r.Deployment}
 	for _, s := range r.steps {
 		if s.sent {
-			back.steps = append(back.steps, &step{Service: s.Service, change: r.undo})
+			stopsTasks := s.Action == plan.Create || s.Restart && !s.Job
+			back.steps = append(back.steps, &step{
+				Service: s.Service, change: r.undo, stopsTasks: stopsTasks, bystander: s.bystander,
+			})
 		}
 	}
 	return back
@@ -111,20 +120,19 @@ func (r *rollout) run(ctx context.Context) error {
 	}
 }
 
-// awaitsOnlyOldTasks reports whether all steps are done, except that old tasks are still stopping.
+// awaitsOnlyOldTasks reports whether all steps are done, except for bystanders and old tasks that are still stopping.
 func (r *rollout) awaitsOnlyOldTasks() bool {
 	return !slices.ContainsFunc(r.steps, func(s *step) bool {
-		return s.status.State != progress.Done && s.status.Stopping == 0
+		return !s.bystander && s.status.State != progress.Done && s.status.Stopping == 0
 	})
 }
 
-// unfinished describes the steps that are not done.
+// unfinished describes the steps that the rollout waits for. That includes a bystander only while the rollout starts it.
 func (r *rollout) unfinished() (all []string) {
 	for _, s := range r.steps {
-		if s.tracker == nil && s.status.State != progress.Done {
-			all = append(all, s.Name+" (not begun)")
-		} else if s.status.State != progress.Done {
-			all = append(all, s.Name+" ("+s.status.Text+")")
+		isAwaited := !s.bystander || s.sent && s.status.State != progress.Failed
+		if isAwaited && s.status.State != progress.Done {
+			all = append(all, s.Name+" ("+cmp.Or(s.status.Text, "not begun")+")")
 		}
 	}
 	return all
@@ -179,8 +187,11 @@ func (r *rollout) advance(ctx context.Context, snapshots map[string]progress.Sna
 		if s.tracker == nil && s.change == nil {
 			s.tracker = progress.NewTracker(progress.Unchanged, snapshots[s.Name].Tasks)
 		}
-		if s.tracker != nil {
-			failures = append(failures, r.observe(s, snapshots))
+		if s.tracker == nil {
+			continue
+		}
+		if err := r.observe(s, snapshots); !s.bystander {
+			failures = append(failures, err)
 		}
 	}
 	if err := errors.Join(failures...); err != nil {
@@ -190,24 +201,48 @@ func (r *rollout) advance(ctx context.Context, snapshots map[string]progress.Sna
 	blocks := map[*step]bool{}
 	for _, s := range r.steps {
 		isBlocked := slices.ContainsFunc(s.after, func(other *step) bool { return blocks[other] })
-		blocks[s] = isBlocked || s.status.State == progress.Waiting
+		blocks[s] = isBlocked || s.status.State == progress.Waiting || s.status.State == progress.Failed
 		if s.tracker != nil || s.status.State == progress.Done || isBlocked {
 			continue
 		}
-		change, err := s.change(ctx, s)
-		if err != nil {
+		if err := r.beginStep(ctx, s, snapshots); err != nil {
 			return fmt.Errorf("service %s: %w", s.Name, err)
-		}
-		if s.status.State != progress.Done {
-			s.tracker = progress.NewTracker(change, snapshots[s.Name].Tasks)
 		}
 	}
 	return nil
 }
 
+// beginStep sends the change of a step, unless that could end the run of a job.
+func (r *rollout) beginStep(ctx context.Context, s *step, snapshots map[string]progress.Snapshot) error {
+	if reason := r.awaitedRun(s, snapshots); reason != "" {
+		r.postpone(s, reason)
+		return nil
+	}
+	wasSent := s.sent
+	change, err := s.change(ctx, s)
+	switch {
+	case errors.Is(err, errRunInProgress):
+		s.sent = wasSent
+		r.postpone(s, err.Error())
+	case err != nil:
+		return err
+	case s.status.State != progress.Done:
+		s.tracker = progress.NewTracker(change, snapshots[s.Name].Tasks)
+	}
+	return nil
+}
+
+func (r *rollout) postpone(s *step, reason string) {
+	if s.status.Text != reason {
+		s.status.Text = reason
+		r.printf("%s: %s", s.Name, reason)
+	}
+}
+
 func (r *rollout) observe(s *step, snapshots map[string]progress.Snapshot) error {
 	snapshot, exists := snapshots[s.Name]
 	if !exists {
+		s.status = progress.Status{State: progress.Failed, Text: "removed"}
 		return fmt.Errorf("service %s was removed meanwhile", s.Name)
 	}
 	if s.Manual {

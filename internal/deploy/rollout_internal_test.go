@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/model/history"
 )
 
 func TestAdvance_holdsAServiceBackBehindAJobThatWasCompleteBefore(t *testing.T) {
@@ -120,5 +121,89 @@ func TestRollbackError_doesNotCallATimeoutAFailure(t *testing.T) {
 	got := rollbackError(d.withTimeout(t.Context(), r.run)).Error()
 	if want := "the rollback is not complete yet: timed out after 0s"; !strings.HasPrefix(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestNewRollout_answersOnlyForWhatTheDeployChangesOrNeeds(t *testing.T) {
+	for _, c := range []struct {
+		web      plan.Action
+		exporter history.Outcome // of the last deploy, which has changed the exporter
+		want     string
+	}{
+		{plan.Update, history.OK, "db web"},
+		{plan.Update, history.Failed, "db web"},
+		{plan.Update, history.Unfinished, "db web exporter"},
+		{plan.Keep, history.OK, "stopped"},
+		{plan.Keep, history.RolledBack, "stopped"},
+		{plan.Keep, history.Failed, "exporter stopped"},
+	} {
+		d := deploymentAt(t, http.NotFound)
+		d.state.History = &history.History{Deploys: []history.Deploy{
+			{Number: 2, Outcome: c.exporter, Changes: []history.Change{{Service: "exporter"}}}, {Number: 1, Outcome: history.OK},
+		}}
+		d.Plan.Services = []*plan.Service{
+			{Name: "db", Action: plan.Keep}, {Name: "web", Action: c.web, After: []string{"db"}},
+			{Name: "exporter", Action: plan.Keep}, {Name: "stopped", Action: plan.Update, Stopped: true},
+		}
+		got := strings.ReplaceAll(strings.Join(d.newRollout().unfinished(), " "), " (not begun)", "")
+		if got != c.want {
+			t.Errorf("%+v: it waits for %q", c, got)
+		}
+	}
+}
+
+func TestAdvance_onlyWarnsOfABystanderThatHasFailed(t *testing.T) {
+	var out strings.Builder
+	exporter := &step{Service: &plan.Service{Name: "exporter"}, bystander: true}
+	r := &rollout{Deployment: &Deployment{cfg: Config{Progress: &out}}, steps: []*step{exporter}}
+	paused := swarm.Service{UpdateStatus: &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "paused"}}
+	err := r.advance(t.Context(), map[string]progress.Snapshot{"exporter": {Service: paused}})
+	r.report(t.Context(), false)
+	if err != nil || len(r.Broken) != 1 || !strings.Contains(out.String(), "Warning: exporter is not ready (paused)") {
+		t.Errorf("got %v, %q and %q", err, r.Broken, &out)
+	}
+}
+
+func TestAdvance_stopsNeitherARunningJobNorItsDatabase(t *testing.T) {
+	for _, c := range []struct {
+		migration swarm.TaskStatus
+		want      string
+	}{
+		{swarm.TaskStatus{State: swarm.TaskStateRunning}, "web"},
+		{swarm.TaskStatus{State: swarm.TaskStatePending, Err: "no suitable node"}, "db migrate web"},
+		{swarm.TaskStatus{State: swarm.TaskStateComplete}, "db migrate web"},
+	} {
+		var removed []string
+		d := deploymentAt(t, func(_ http.ResponseWriter, r *http.Request) {
+			removed = append(removed, strings.TrimPrefix(r.URL.Path, "/services/"))
+		})
+		d.Plan.Services = []*plan.Service{{Name: "db"}, {Name: "migrate", After: []string{"db"}}, {Name: "web"}}
+		forward := d.newRollout()
+		for _, s := range forward.steps {
+			s.Action, s.sent = plan.Create, true
+		}
+		running := progress.Snapshot{Tasks: []swarm.Task{{Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}}
+		job := progress.Snapshot{Service: swarm.Service{JobStatus: &swarm.JobStatus{}}, Tasks: []swarm.Task{{Status: c.migration}}}
+		err := forward.reversed().advance(t.Context(), map[string]progress.Snapshot{"db": running, "migrate": job, "web": running})
+		if got := strings.Join(removed, " "); err != nil || got != c.want {
+			t.Errorf("with a migration that is %s: removed %q, %v, want %q", c.migration.State, got, err, c.want)
+		}
+	}
+}
+
+func TestAdvance_waitsIfTheManagerKnowsOfARun(t *testing.T) {
+	d := deploymentAt(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has(history.KeepRunParameter) {
+			w.WriteHeader(http.StatusConflict)
+		}
+		_, _ = io.WriteString(w, "{}")
+	})
+	job := &plan.Service{Name: "migrate", Old: &swarm.Service{ID: "id"}}
+	job.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
+	job.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{}
+	r := &rollout{Deployment: d, steps: []*step{{Service: job, change: d.update}, {Service: job, change: d.remove}}}
+	err := r.advance(t.Context(), nil)
+	if got := strings.Join(r.unfinished(), ";"); err != nil || r.hasChangedAny() || strings.Count(got, "waits for") != 2 {
+		t.Errorf("got %q, %v", got, err)
 	}
 }

@@ -196,22 +196,28 @@ func (d *Deployment) readImages(ctx context.Context, s *plan.State) error {
 	return checks.Wait()
 }
 
-// checkBuild looks for the image of a build. If only nodes that stay silent have it, it counts as missing. The new
-// build has another ID, so the services with that name must change to it.
+// checkBuild looks for the image of a build. If only nodes that stay silent have it, it counts as missing. A service
+// is outdated if it is pinned to another ID than the image has, or if the image is built again and so gets a new ID.
 func (d *Deployment) checkBuild(
 	ctx context.Context, name string, users []swarm.Service,
 ) (check serviceimage.Check, err error) {
 	for end := time.Now().Add(d.silence); ; {
 		check.Found, err = d.hasImage(ctx, name)
-		if !errdefs.IsUnavailable(err) {
-			return check, err
-		}
-		if time.Now().After(end) {
+		if !errdefs.IsUnavailable(err) || time.Now().After(end) {
 			break
 		}
 		if err := backoff.Sleep(ctx, pollInterval); err != nil {
 			return check, err
 		}
+	}
+	switch {
+	case errdefs.IsUnavailable(err):
+	case err != nil, !d.state.Skep: // Docker's swarm mode pins no IDs
+		return check, err
+	case check.Found:
+		compared, err := d.checkImage(ctx, name, users, true)
+		check.Outdated = compared.Outdated
+		return check, err
 	}
 	for _, s := range users {
 		check.Outdated = append(check.Outdated, s.ID)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -49,8 +50,9 @@ func testInterruption(t *testing.T, s *swarm) {
 		t.Fatalf("the interrupted deploy: %v, want status %d:\n%s", err, failed, &out)
 	}
 	must(t, contains(out.String(), "interrupted", "the next deploy does the rest"))
-	if services := p.versions(t); len(services) != 1 {
-		t.Fatalf("the stack has %q, want only its first service", services)
+	addresses := fmt.Sprint(p.service(t, "gated_second").Endpoint.VirtualIPs)
+	if tasks := p.tasks(t, "service=gated_second"); len(tasks) > 0 {
+		t.Fatalf("the second service has tasks before its turn: %+v", tasks)
 	}
 	first := p.running(t, "gated_first")
 
@@ -63,6 +65,51 @@ func testInterruption(t *testing.T, s *swarm) {
 		t.Errorf("the copy of an empty file has %q", got)
 	}
 	wantSame(t, "tasks of the first service", p.running(t, "gated_first"), first)
+	if now := fmt.Sprint(p.service(t, "gated_second").Endpoint.VirtualIPs); now != addresses {
+		t.Errorf("the second service has the addresses %s, but had %s before its turn", now, addresses)
+	}
+	p.docker(t, "stack", "rm", p.name)
+}
+
+// migrationFile has a job that runs until it is stopped, if its command is sleep.
+const migrationFile = `
+services:
+  migrate: {image: "tiny:1", command: "tiny $MIGRATION", restart: "no", deploy: {mode: replicated-job}}
+`
+
+func testTurns(t *testing.T, s *swarm) {
+	p := s.newProject(t, "turns")
+	p.write(t, "compose.yaml", migrationFile)
+	start := func(migration string) (_ *exec.Cmd, waitFor func(string)) {
+		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+		must(t, err)
+		defer log.Close()
+		p.env = []string{"MIGRATION=" + migration}
+		cmd := p.command(t, p.exe, "deploy")
+		cmd.Stdout, cmd.Stderr = log, log
+		must(t, cmd.Start())
+		return cmd, func(text string) {
+			eventually(t, func() error {
+				out, err := os.ReadFile(log.Name())
+				return errors.Join(err, contains(string(out), text))
+			})
+		}
+	}
+	first, waitFor := start("sleep")
+	waitFor("0/1 complete")
+	p.waitUntilRunning(t, 1)
+	run := p.taskIDs(t)
+	second, waitFor := start("env")
+	waitFor("Waiting for the deploy that")
+	p.docker(t, "service", "update", "--detach", "--label-add", "by=hand", "turns_migrate")
+	if first.Wait() == nil {
+		t.Fatal("the first deploy has succeeded, although another client has changed its job")
+	}
+	waitFor("- Labels.by: hand") // in the new plan
+	waitFor("waits until job turns_migrate has ended")
+	wantSame(t, "runs of the job", p.taskIDs(t), run)
+	p.docker(t, "kill", p.docker(t, "ps", "--quiet", "--filter", p.inStack()))
+	must(t, second.Wait())
 	p.docker(t, "stack", "rm", p.name)
 }
 

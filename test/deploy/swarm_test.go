@@ -41,6 +41,7 @@ func TestJourney_deploy(t *testing.T) {
 	run("a stack of docker stack deploy is taken over", testTakeover)
 	run("images are pulled or built as their policies say", testPullPolicies)
 	run("an interrupted deploy is finished by the next", testInterruption)
+	run("a deploy waits for another, and for the run of a job", testTurns)
 	run("health checks mean what they do in Compose", testHealth)
 	run("a server with uploads is released without a failed request", testUploads)
 	run("a task keeps its fixed address", testFixedAddress)

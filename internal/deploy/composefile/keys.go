@@ -78,7 +78,7 @@ func effects() []Row {
 			"build.cache_to build.no_cache_filter", Text: "the same. They need Docker's plugin buildx"},
 		{Keys: "depends_on depends_on.*.condition depends_on.*.required",
 			Text: "[the order](../applications/deploy.md#order-and-jobs)"},
-		{Keys: "depends_on.*.restart", Text: "none: the name of a service stays valid when its tasks are replaced"},
+		{Keys: "depends_on.*.restart", Text: "the plan warns if the other service restarts and this one does not"},
 		{Keys: "restart", Text: "the restart policy. The swarm replaces the container, and without the key it " +
 			"always does. `always` and `unless-stopped` are the same"},
 		{Keys: "pre_start pre_start.per_replica", Text: "a job for each entry, which runs before the service. Refused " +

@@ -10,8 +10,9 @@ import (
 	"github.com/skep/skep/internal/swarm/model/servicename"
 )
 
-// A deploy creates services in the order of their dependencies. Until a service exists, its name could lead to another
-// stack in a shared network. So each service in such a network lists the names of its stack in a label.
+// With older managers, a deploy creates services in the order of their dependencies. Until a service exists, its name
+// could lead to another stack in a shared network. So each service in such a network lists the names of its stack in a
+// label.
 
 // namesToReserve returns the names by which a service reaches the other services of its stack, sorted. It returns nil
 // if the service is in no external network.

@@ -241,9 +241,30 @@ func TestNew_leavesTheRunOfAManualJobAlone(t *testing.T) {
 	w.Tasks = []swarm.Task{{ServiceID: "shop_report", Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}
 	w.want(file, "keep job shop_report")
 	changed := strings.Replace(file, "image: a", "image: b", 1)
-	w.want(changed, "refused: service shop_report: it is running")
-	w.Tasks = nil
 	w.want(changed, "update job shop_report: does not run now")
+}
+
+func TestNew_takesAHeldServiceForANewOne(t *testing.T) {
+	w := newWorld(t).deploy(web("init: true"))
+	w.Services[0].Spec.Labels[skeplabel.HeldLabel] = "true"
+	if p := w.want(web("init: true"), "create service shop_web"); p.Services[0].Spec.Labels[skeplabel.HeldLabel] != "" {
+		t.Error("the service stays held")
+	}
+}
+
+func TestNew_warnsOfARestartThatComposeWouldAdd(t *testing.T) {
+	for keys, want := range map[string]bool{
+		"depends_on: {db: {condition: service_started, restart: true}}": true, "depends_on: [db]": false, "links: [db]": false,
+	} {
+		file := "services: {db: {image: a}, web: {image: a, " + keys + "}}"
+		w := newWorld(t).deploy(file)
+		for changed := range 3 { // no service, the database, both
+			text := w.want(strings.Replace(file, "image: a", "image: b", changed)).String()
+			if strings.Contains(text, "shop_web does not restart with shop_db") != (want && changed == 1) {
+				t.Errorf("with %s:\n%s", keys, text)
+			}
+		}
+	}
 }
 
 func TestNew_prunesNoServiceOfAnotherProfile(t *testing.T) {

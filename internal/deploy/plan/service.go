@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -40,7 +39,7 @@ type Service struct {
 	After   []string `json:",omitempty"`
 	// Spec has the name of a secret or config that is yet to be created in place of its ID.
 	Spec swarm.ServiceSpec `json:"-"`
-	Old  *swarm.Service    `json:"-"` // nil if it is created
+	Old  *swarm.Service    `json:"-"` // nil if it does not exist
 }
 
 func (p *planner) planServices() {
@@ -78,10 +77,24 @@ func (p *planner) planServices() {
 				planned.Spec.Labels[skeplabel.LinkedLabel] = linked
 			}
 		}
+		p.warnOfMissedRestart(s, planned)
 		p.Services = append(p.Services, planned)
 	}
 	for _, s := range p.want.Services {
 		visit(s)
+	}
+}
+
+// warnOfMissedRestart warns if Compose would restart a service with one of its dependencies, and the plan does not.
+func (p *planner) warnOfMissedRestart(want *stack.Service, s *Service) {
+	if s.Action == Create || s.Restart || s.Job {
+		return
+	}
+	for _, name := range want.RestartsWith {
+		if other := p.planned(name); other != nil && other.Restart {
+			p.warn("service %s does not restart with %s, despite restart: true in depends_on; "+
+				"if it has to, run docker service update --force %[1]s after the deploy", s.Name, name)
+		}
 	}
 }
 
@@ -166,7 +179,7 @@ func (p *planner) setImage(s *Service, want *stack.Service) error {
 	oldName := cmp.Or(old.ContainerSpec, &swarm.ContainerSpec{}).Image
 	hasDigest := strings.Contains(name, "@")
 	hadName := oldName == name || !hasDigest && serviceimage.SameTag(oldName, name)
-	isOutdated := hadName && !want.KeepsImage && slices.Contains(check.Outdated, s.Old.ID)
+	isOutdated := hadName && (isBuilt || !want.KeepsImage) && slices.Contains(check.Outdated, s.Old.ID)
 	switch {
 	case hadName && !isOutdated:
 		task.ContainerSpec.Image = oldName
@@ -227,8 +240,8 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 	}
 	own := slices.DeleteFunc(slices.Clone(p.have.Tasks), func(t swarm.Task) bool { return t.ServiceID != s.Old.ID })
 	switch {
-	case s.Manual && s.Action == Update && slices.ContainsFunc(own, progress.IsLive):
-		return errors.New("it is running, and the update would stop it; deploy again when it has ended")
+	case skeplabel.IsHeld(old): // an earlier deploy has ended before it started the service
+		s.Action, s.Restart, s.Fields = Create, false, nil
 	case s.Manual:
 		s.Restart = false
 	case p.have.LikeCompose && !s.Job && !s.Restart && needsStart(s, own):

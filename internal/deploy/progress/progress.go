@@ -81,6 +81,15 @@ type Snapshot struct {
 	Paused map[string]bool
 }
 
+// HasRunInProgress reports whether the service is a job with a task that runs, or is about to. As for the managers, a
+// task does not count while it waits for its restart, or reports why it cannot start.
+func (s Snapshot) HasRunInProgress() bool {
+	return s.Service.JobStatus != nil && slices.ContainsFunc(s.Tasks, func(task swarm.Task) bool {
+		hasStarted := task.Status.State == swarm.TaskStateStarting || task.Status.State == swarm.TaskStateRunning
+		return IsLive(task) && task.DesiredState != swarm.TaskStateReady && (hasStarted || task.Status.Err == "")
+	})
+}
+
 // Tracker follows one service from snapshot to snapshot.
 type Tracker struct {
 	change   Change

@@ -107,8 +107,8 @@ func (w *workload) service() *Service {
 	}
 	after := w.dependencies()
 	return &Service{
-		Binds: w.binds,
-		Spec:  w.spec, After: after, Built: built, KeepsImage: w.PullPolicy == types.PullPolicyMissing, Manual: w.isManual(),
+		Binds: w.binds, RestartsWith: w.restartsWith(),
+		Spec: w.spec, After: after, Built: built, KeepsImage: w.PullPolicy == types.PullPolicyMissing, Manual: w.isManual(),
 		RunKeys: slices.Compact(w.runKeys), NeverPulls: neverPulls,
 	}
 }

@@ -53,6 +53,8 @@ type Service struct {
 	Binds []Bind
 	// After has the names of the services that are deployed first.
 	After []string
+	// RestartsWith has those of them with restart: true in depends_on.
+	RestartsWith []string `json:",omitempty"`
 	// Built is set if the image comes from one of the stack's builds.
 	Built bool
 	// KeepsImage is set if a newer image of the same name is no reason for an update.

@@ -1,0 +1,50 @@
+package deploy
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/deploy/progress"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+)
+
+// awaitedRun returns why a step has to wait, or "". A step that stops tasks waits for the run of its own job, and for
+// the runs of the jobs that need its service: a migration also ends when its database restarts.
+//
+// The run of its own job may begin after the snapshot, so the managers check that again; see history.KeepRunParameter.
+func (r *rollout) awaitedRun(s *step, snapshots map[string]progress.Snapshot) string {
+	if !s.stopsTasks || !slices.ContainsFunc(snapshots[s.Name].Tasks, progress.IsLive) {
+		return ""
+	}
+	for _, job := range slices.Sorted(maps.Keys(snapshots)) {
+		if snapshots[job].HasRunInProgress() && slices.Contains(r.neededBy(job, snapshots), s.Name) {
+			return fmt.Sprintf("waits until job %s has ended; to end it now, run docker service rm %[1]s, and deploy again", job)
+		}
+	}
+	return ""
+}
+
+// neededBy returns a service and all that it depends on, by the plan or by the stored labels.
+func (r *rollout) neededBy(name string, snapshots map[string]progress.Snapshot) []string {
+	needed := []string{name}
+	add := func(names ...string) {
+		for _, name := range names {
+			if !slices.Contains(needed, name) {
+				needed = append(needed, name)
+			}
+		}
+	}
+	for i := 0; i < len(needed); i++ {
+		for _, planned := range r.Plan.Services {
+			if planned.Name == needed[i] {
+				add(planned.After...)
+			}
+		}
+		for _, other := range skeplabel.AfterOf(&swarmv1.Annotations{Labels: snapshots[needed[i]].Service.Spec.Labels}) {
+			add(other, r.Plan.Stack+"_"+other)
+		}
+	}
+	return needed
+}

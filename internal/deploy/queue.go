@@ -1,0 +1,139 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/model/history"
+)
+
+const (
+	renewInterval = 2 * time.Second
+	// ticketTimeout limits the renewal and the removal of a ticket.
+	ticketTimeout = history.TicketLease / 3
+)
+
+// ErrPlanChanged is returned by Apply if the deployment has got another plan, which the user has not seen yet.
+var ErrPlanChanged = errors.New("the stack has changed since the plan was made, so the plan was not applied; deploy again")
+
+// inTurn calls do when the earlier deploys of the stack have ended, and makes later ones wait until it returns. It
+// cancels do if the turn is lost. In a swarm without queues, it calls do at once.
+func (d *Deployment) inTurn(ctx context.Context, do func(context.Context) error) error {
+	if !d.state.Skep {
+		return do(ctx)
+	}
+	var ticket history.Ticket
+	route := history.QueuePath(d.stack.Name)
+	err := d.sendWithin(ctx, requestTimeout, http.MethodPost, route, &ticket)
+	// An older manager leaves the routes that it does not know to admins.
+	if errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err) {
+		return do(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("join the queue of deploys: %w", err)
+	}
+	route += "/" + ticket.ID
+	defer func() {
+		_ = d.sendWithin(context.WithoutCancel(ctx), ticketTimeout, http.MethodDelete, route, nil) // or else it expires
+	}()
+	if err := d.withTimeout(ctx, func(ctx context.Context) error { return d.awaitTurn(ctx, route) }); err != nil {
+		return fmt.Errorf("%w; the stack was not changed", err)
+	}
+
+	ctx, cancel := context.WithCancelCause(ctx)
+	var renewal sync.WaitGroup
+	defer renewal.Wait()
+	defer cancel(nil)
+	renewal.Go(func() {
+		for backoff.Sleep(ctx, renewInterval) == nil {
+			if err := d.sendWithin(ctx, ticketTimeout, http.MethodPut, route, nil); errdefs.IsNotFound(err) {
+				cancel(err)
+			}
+		}
+	})
+	err = do(ctx)
+	if cause := context.Cause(ctx); err != nil && errdefs.IsNotFound(cause) {
+		return fmt.Errorf("%w; %w", cause, err)
+	}
+	return err
+}
+
+// awaitTurn renews the ticket at a route until no other is ahead of it.
+func (d *Deployment) awaitTurn(ctx context.Context, route string) error {
+	for shown := ""; ; {
+		var ahead []history.Ticket
+		err := d.sendWithin(ctx, ticketTimeout, http.MethodPut, route, &ahead)
+		awaited := shown
+		switch {
+		case errdefs.IsNotFound(err), errdefs.IsPermissionDenied(err), err == nil && len(ahead) == 0:
+			return err
+		case err == nil:
+			awaited = fmt.Sprintf("the deploy that %s began at %s", ahead[0].User, ahead[0].Time.Format("15:04:05 MST"))
+		case shown == "":
+			awaited = fmt.Sprintf("the managers (%v)", err)
+		}
+		if awaited != shown {
+			d.printf("Waiting for %s", awaited)
+			shown = awaited
+		}
+		if backoff.Sleep(ctx, renewInterval) != nil {
+			return fmt.Errorf("%w, waiting for %s", context.Cause(ctx), awaited)
+		}
+	}
+}
+
+// sendWithin is like send, for a request with a timeout and without a body.
+func (d *Deployment) sendWithin(ctx context.Context, timeout time.Duration, method, route string, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return d.send(ctx, method, route, http.NoBody, into)
+}
+
+// refreshPlan plans again if the stack or its history has changed since the plan was made. It does not always do that,
+// since registries count each lookup as a pull.
+func (d *Deployment) refreshPlan(ctx context.Context) error {
+	before := *d.state
+	if err := d.read(ctx, d.readHistory, d.readServices); err != nil {
+		return err
+	}
+	if maps.EqualFunc(before.Deployed, d.state.Deployed, isUnchanged) && reflect.DeepEqual(before.History, d.state.History) {
+		return nil
+	}
+	fresh, err := d.prepareAgain(ctx)
+	if err != nil {
+		return err
+	}
+	shown := d.Plan
+	d.Plan, d.stack, d.state = fresh.Plan, fresh.stack, fresh.state
+	switch {
+	case isSamePlan(shown, d.Plan):
+		return nil
+	case !d.cfg.Unattended:
+		return ErrPlanChanged
+	}
+	_, err = fmt.Fprintf(d.cfg.Progress, "The stack has changed meanwhile. The plan is now:\n%s", d.Plan)
+	return err
+}
+
+func (d *Deployment) prepareAgain(ctx context.Context) (*Deployment, error) {
+	if d.Plan.Restores != 0 {
+		return PrepareRollback(ctx, d.cfg, d.stack.Name, d.Plan.Restores)
+	}
+	return Prepare(ctx, d.cfg, d.project)
+}
+
+func isSamePlan(a, b *plan.Plan) bool {
+	digestA, errA := a.Digest()
+	digestB, errB := b.Digest()
+	return errA == nil && errB == nil && digestA == digestB
+}
