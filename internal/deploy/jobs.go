@@ -7,6 +7,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/progress"
+	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -26,8 +27,12 @@ func (r *rollout) awaitedRun(s *step, snapshots map[string]progress.Snapshot) st
 	return ""
 }
 
-// neededBy returns a service and all that it depends on, by the plan or by the stored labels.
+// neededBy returns a service and all that it depends on, by the plan or by the stored labels. A rollback has no
+// files that say what a migration depends on, so it assumes all services.
 func (r *rollout) neededBy(name string, snapshots map[string]progress.Snapshot) []string {
+	if r.Plan.Restores != 0 && stack.RunsOnce(snapshots[name].Service.Spec) {
+		return slices.Collect(maps.Keys(snapshots))
+	}
 	needed := []string{name}
 	add := func(names ...string) {
 		for _, name := range names {

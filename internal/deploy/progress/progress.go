@@ -241,6 +241,9 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 		case isCurrent(s, task) && wasInterrupted(s.Service, task):
 			newest[replica] = task
 		case s.Down[task.NodeID] && task.Status.State != swarm.TaskStateComplete:
+			if s.Service.Spec.Mode.ReplicatedJob != nil && IsLive(task) {
+				c.cause = "its node is down; if that machine is off, run docker node update --availability drain " + task.NodeID
+			}
 		case !isCurrent(s, task) && IsLive(task) && s.Service.Spec.Mode.Global != nil && s.Paused[task.NodeID]:
 			c.paused++
 		case !isCurrent(s, task):

@@ -199,3 +199,10 @@ func TestObserve_showsTheErrorOfATaskThatRuns(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestObserve_saysThatAJobWaitsForItsNode(t *testing.T) {
+	got := progress.NewTracker(progress.Deployed, nil).Observe(snapshot(replicas(1, job, once), "9:running"), time.Now())
+	if got.State != progress.Waiting || !strings.HasSuffix(got.Text, "--availability drain 9") {
+		t.Errorf("the status is %+v", got)
+	}
+}

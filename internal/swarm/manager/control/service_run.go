@@ -18,8 +18,14 @@ func checkNoRun(view *store.View, services ...*swarmv1.Service) error {
 		for t := range view.Tasks.ByService(s.GetId()) {
 			isBlocked := t.GetStatus().GetState() < swarmv1.TaskState_STARTING && t.GetStatus().GetErr() != ""
 			waits := isBlocked || t.GetDesiredState() <= swarmv1.TaskState_READY
-			if tasks.IsJob(s) && tasks.Active(t) && !waits {
-				return status.Errorf(codes.AlreadyExists, "job %s is running", s.GetSpec().GetAnnotations().GetName())
+			name, node := s.GetSpec().GetAnnotations().GetName(), view.Nodes.Get(t.GetNodeId())
+			switch {
+			case !tasks.IsJob(s), !tasks.Kept(t), tasks.Ended(t), waits:
+			case node == nil || !tasks.NodeDown(node):
+				return status.Errorf(codes.AlreadyExists, "job %s is running", name)
+			case tasks.Availability(node) != swarmv1.NodeSpec_DRAIN:
+				return status.Errorf(codes.AlreadyExists, "job %s may still run on %s, which is down; if that machine is "+
+					"off, run docker node update --availability drain %[2]s", name, node.GetDescription().GetHostname())
 			}
 		}
 	}

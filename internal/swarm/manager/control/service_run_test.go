@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -36,6 +37,23 @@ func TestKeepRun_refusesOnlyWhatWouldEndARun(t *testing.T) {
 		_, remove := s.RemoveService(t.Context(), &swarmv1.RemoveServiceRequest{ServiceId: job.GetId(), KeepRun: c.keepRun})
 		if status.Code(update) != c.update || status.Code(remove) != c.remove {
 			t.Errorf("%+v: got %v and %v", c, update, remove)
+		}
+	}
+}
+
+func TestKeepRun_waitsForASilentNodeUntilItIsDrained(t *testing.T) {
+	for availability, want := range map[swarmv1.NodeSpec_Availability]codes.Code{
+		swarmv1.NodeSpec_ACTIVE: codes.AlreadyExists, swarmv1.NodeSpec_DRAIN: codes.OK,
+	} {
+		s := newSwarm(t)
+		job, silent := s.service(t, scheduledSpec("")), node("silent", swarmv1.NodeRole_WORKER)
+		silent.Spec.Availability, silent.Status = availability, &swarmv1.NodeStatus{State: swarmv1.NodeStatus_DOWN}
+		run := task("a", job, 0, "silent", swarmv1.TaskState_RUNNING, swarmv1.TaskState_SHUTDOWN)
+		extension.SetNotes(run, extension.TaskNotes{StopDeferred: true})
+		s.add(t, silent, run)
+		_, err := s.RemoveService(t.Context(), &swarmv1.RemoveServiceRequest{ServiceId: job.GetId(), KeepRun: true})
+		if status.Code(err) != want {
+			t.Errorf("with the availability %v: got %v, want %v", availability, err, want)
 		}
 	}
 }
