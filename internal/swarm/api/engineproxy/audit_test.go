@@ -63,7 +63,8 @@ func TestAudit_hasEveryRouteThatIsNoPlainRead(t *testing.T) {
 	worker := newAuditedNode(t, nil)
 	manager := newAuditedNode(t, fakeAllEngines{func(http.ResponseWriter, *http.Request) {}})
 	for _, route := range allRoutes() {
-		want := !slices.Contains(readingPosts, route.path)
+		isRenewal := route.method == "PUT" && route.path == "/skep/stacks/x/queue/x" // a deploy sends it every 2 seconds
+		want := !slices.Contains(readingPosts, route.path) && !isRenewal
 		if route.method == "GET" || route.method == "HEAD" {
 			want = route.method == "GET" && slices.Contains(loggedGets, route.path)
 		}
