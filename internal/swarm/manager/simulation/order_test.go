@@ -92,7 +92,9 @@ func (r *invariants) checkStartOrder(view *store.View, t *swarmv1.Task) (broken 
 	for _, name := range skeplabel.AfterOf(s.GetSpec().GetAnnotations()) {
 		hadName := slices.Contains(skeplabel.AfterOf(t.GetServiceAnnotations()), name)
 		isJob := time.Since(r.order.jobAt[name]) < time.Second
-		if justUpdated || (isReplacement && (!hadName || isJob)) {
+		before := view.Services.ByName(name)
+		wasMissing := before == nil || time.Since(before.GetMeta().GetCreatedAt().AsTime()) < time.Second
+		if justUpdated || (isReplacement && (!hadName || isJob || wasMissing)) {
 			continue
 		}
 		r.counts["tasks that wait for a service"]++

@@ -75,7 +75,7 @@ func TaskReason(
 func firstUnconfirmed(view *store.View, s *swarmv1.Service, confirmed Confirmed) *swarmv1.Service {
 	counts := func(_ *swarmv1.Service, t *swarmv1.Task) bool { return confirmed(t) }
 	for _, name := range namesOf(s) {
-		if before := find(view, s, name); !tasks.IsJob(before) && !hasReadyTask(view, before, counts) {
+		if before := find(view, s, name); before != nil && !tasks.IsJob(before) && !hasReadyTask(view, before, counts) {
 			return before
 		}
 	}
@@ -88,18 +88,17 @@ func Reason(view *store.View, s *swarmv1.Service) string {
 }
 
 // reasonOf is Reason for a version that is new, or one that has run before. The latter only replaces tasks, so it
-// takes any version of another service, and does not wait for another run of a job.
+// takes any version of another service, and waits neither for another run of a job nor for a service that was removed.
 func reasonOf(view *store.View, s *swarmv1.Service, isNew bool) string {
+	isReplacement := !isNew && !tasks.IsJob(s)
 	for _, name := range namesOf(s) {
 		before := find(view, s, name)
 		fullName := before.GetSpec().GetAnnotations().GetName()
 		switch {
+		case isReplacement && (before == nil || tasks.IsJob(before)):
 		case before == nil:
 			return extension.WaitsForMessage("service " + name + ", which does not exist")
 		case tasks.IsJob(before):
-			if !isNew && !tasks.IsJob(s) {
-				continue
-			}
 			if tasks.JobFailed(before, view.Tasks.ByService(before.GetId())) {
 				return extension.WaitsForMessage("job " + fullName + " to complete, but its last run has failed")
 			}

@@ -2,6 +2,7 @@ package startorder_test
 
 import (
 	"testing"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
@@ -170,5 +171,14 @@ func TestTaskReason_holdsAWaitingTaskOfARemovedService(t *testing.T) {
 	waiting.ServiceAnnotations = service("", "web", "db").GetSpec().GetAnnotations()
 	if reason, _ := startorder.TaskReason(view(t), nil, waiting, second(0), nil); reason == "" {
 		t.Error("the task may start")
+	}
+}
+
+func TestTaskReason_letsAReplicaRestartAfterItsMigrationWasRemoved(t *testing.T) {
+	web := service("", "web", "migrate")
+	crashed, next := task("1", "web", swarmv1.TaskState_FAILED, ""), task("2", "web", swarmv1.TaskState_NEW, "")
+	confirmed := func(*swarmv1.Task) bool { return true }
+	if got, _ := startorder.TaskReason(view(t, web, crashed, next), web, next, time.Now(), confirmed); got != "" {
+		t.Errorf("the replacement %s", got)
 	}
 }
