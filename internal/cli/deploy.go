@@ -142,7 +142,7 @@ func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment, endpoin
 	err = d.Apply(ctx)
 	switch {
 	case errors.Is(err, deploy.ErrPlanChanged):
-		fmt.Fprintln(out, "The stack has changed meanwhile.")
+		fmt.Fprintln(out, "The stack or its source has changed meanwhile.")
 		return f.carryOut(cmd, d, endpoint)
 	case err != nil:
 	case len(d.Broken) > 0:

@@ -64,6 +64,8 @@ type Deployment struct {
 	// Broken has the services that do not work after Apply has succeeded. The deploy has neither changed nor needed them.
 	Broken []string
 
+	hasWaited bool // for another deploy, since Plan was made
+
 	cfg     Config
 	api     *client.Client
 	raw     *http.Client

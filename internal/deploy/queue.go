@@ -84,7 +84,7 @@ func (d *Deployment) awaitTurn(ctx context.Context, route string) error {
 		}
 		if awaited != shown {
 			d.printf("Waiting for %s", awaited)
-			shown = awaited
+			shown, d.hasWaited = awaited, true
 		}
 		if backoff.Sleep(ctx, renewInterval) != nil {
 			return fmt.Errorf("%w, waiting for %s", context.Cause(ctx), awaited)
@@ -101,14 +101,20 @@ func (d *Deployment) sendWithin(ctx context.Context, timeout time.Duration, meth
 
 // refreshPlan plans again if the stack or its history has changed since the plan was made. It does not always do that,
 // since registries count each lookup as a pull.
+//
+// It also plans again after a wait if the stack has builds. Their source may have been edited meanwhile, and would get
+// the tag of the former source.
 func (d *Deployment) refreshPlan(ctx context.Context) error {
 	before := *d.state
 	if err := d.read(ctx, d.readHistory, d.readServices); err != nil {
 		return err
 	}
-	if maps.EqualFunc(before.Deployed, d.state.Deployed, isUnchanged) && reflect.DeepEqual(before.History, d.state.History) {
+	sameServices := maps.EqualFunc(before.Deployed, d.state.Deployed, isUnchanged)
+	mayHaveNewSource := d.hasWaited && len(d.stack.Builds) > 0
+	if sameServices && reflect.DeepEqual(before.History, d.state.History) && !mayHaveNewSource {
 		return nil
 	}
+	d.hasWaited = false
 	fresh, err := d.prepareAgain(ctx)
 	if err != nil {
 		return err
@@ -121,7 +127,7 @@ func (d *Deployment) refreshPlan(ctx context.Context) error {
 	case !d.cfg.Unattended:
 		return ErrPlanChanged
 	}
-	_, err = fmt.Fprintf(d.cfg.Progress, "The stack has changed meanwhile. The plan is now:\n%s", d.Plan)
+	_, err = fmt.Fprintf(d.cfg.Progress, "The stack or its source has changed meanwhile. The plan is now:\n%s", d.Plan)
 	return err
 }
 
