@@ -42,7 +42,7 @@ func (p *planner) abandonedNetworks(spec swarm.ServiceSpec, deployed *swarm.Serv
 	for _, n := range p.have.Networks {
 		isTarget := func(a swarm.NetworkAttachmentConfig) bool { return a.Target == n.ID || a.Target == n.Name }
 		switch {
-		case n.Name == "host", !slices.ContainsFunc(deployed.Spec.TaskTemplate.Networks, isTarget):
+		case n.Name == "host", stack.UsesHostNetwork(spec), !slices.ContainsFunc(deployed.Spec.TaskTemplate.Networks, isTarget):
 		case slices.ContainsFunc(spec.TaskTemplate.Networks, isTarget):
 			return nil
 		default:
