@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
@@ -20,11 +22,34 @@ func (r *rollout) awaitedRun(s *step, snapshots map[string]progress.Snapshot) st
 		return ""
 	}
 	for _, job := range slices.Sorted(maps.Keys(snapshots)) {
-		if snapshots[job].HasRunInProgress() && slices.Contains(r.neededBy(job, snapshots), s.Name) {
-			return fmt.Sprintf("waits until job %s has ended; to end it now, run docker service rm %[1]s, and deploy again", job)
+		run := snapshots[job]
+		if !run.HasRunInProgress() || !slices.Contains(r.neededBy(job, snapshots), s.Name) {
+			continue
 		}
+		if job != s.Name && !stack.RunsOnce(run.Service.Spec) && !s.recordRun(run.Service) {
+			continue
+		}
+		for _, task := range run.Tasks {
+			if progress.IsLive(task) && run.Down[task.NodeID] {
+				return fmt.Sprintf("waits for job %s: %s", job, progress.NodeDownAdvice(task))
+			}
+		}
+		return fmt.Sprintf("waits until job %s has ended; to end it now, run docker service rm %[1]s, and deploy again", job)
 	}
 	return ""
+}
+
+// recordRun reports whether the current run of a scheduled job is the first one that the step has waited for. It does
+// not wait for later runs, because they may follow each other without a gap.
+func (s *step) recordRun(job swarm.Service) (isFirst bool) {
+	if first, known := s.awaitedRuns[job.ID]; known {
+		return first == job.JobStatus.JobIteration
+	}
+	if s.awaitedRuns == nil {
+		s.awaitedRuns = map[string]swarm.Version{}
+	}
+	s.awaitedRuns[job.ID] = job.JobStatus.JobIteration
+	return true
 }
 
 // neededBy returns a service and all that it depends on, by the plan or by the stored labels. A rollback has no

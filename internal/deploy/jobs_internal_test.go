@@ -22,3 +22,19 @@ func TestAwaitedRun_ofARollbackAssumesThatAMigrationNeedsAllServices(t *testing.
 		}
 	}
 }
+
+func TestAwaitedRun_waitsForOnlyOneRunOfAScheduledJobThatNeedsTheService(t *testing.T) {
+	running := []swarm.Task{{Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}
+	job := swarm.Service{JobStatus: &swarm.JobStatus{}}
+	job.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
+	job.Spec.Labels = map[string]string{"skep.schedule": "@every 1s", "skep.after": "db"}
+	snapshots := map[string]progress.Snapshot{"db": {Tasks: running}, "report": {Service: job, Tasks: running}}
+	r := &rollout{Deployment: &Deployment{Plan: &plan.Plan{}}}
+	restart := &step{Service: &plan.Service{Name: "db"}, stopsTasks: true}
+	for _, run := range []uint64{7, 7, 8} {
+		job.JobStatus.JobIteration.Index = run
+		if reason := r.awaitedRun(restart, snapshots); (reason != "") != (run == 7) {
+			t.Errorf("during run %d, the reason to wait is %q", run, reason)
+		}
+	}
+}

@@ -38,6 +38,8 @@ type step struct {
 	change func(context.Context, *step) (progress.Change, error)
 	// stopsTasks is set if the change stops the tasks that the service has.
 	stopsTasks bool
+	// awaitedRuns has the runs of scheduled jobs that the step has waited for, by service ID.
+	awaitedRuns map[string]swarm.Version
 	// bystander is set if a failure of the service is only a warning; see markBystanders.
 	bystander bool
 	// warned has the managers' warnings that were printed.

@@ -90,6 +90,11 @@ func (s Snapshot) HasRunInProgress() bool {
 	})
 }
 
+// NodeDownAdvice says how to give up the task of a job that waits for a node that is down.
+func NodeDownAdvice(task swarm.Task) string {
+	return "its node is down; if that machine is off, run docker node update --availability drain " + task.NodeID
+}
+
 // Tracker follows one service from snapshot to snapshot.
 type Tracker struct {
 	change   Change
@@ -242,7 +247,7 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 			newest[replica] = task
 		case s.Down[task.NodeID] && task.Status.State != swarm.TaskStateComplete:
 			if s.Service.Spec.Mode.ReplicatedJob != nil && IsLive(task) {
-				c.cause = "its node is down; if that machine is off, run docker node update --availability drain " + task.NodeID
+				c.cause = NodeDownAdvice(task)
 			}
 		case !isCurrent(s, task) && IsLive(task) && s.Service.Spec.Mode.Global != nil && s.Paused[task.NodeID]:
 			c.paused++
