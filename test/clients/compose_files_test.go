@@ -148,8 +148,14 @@ func (c container) fields(t *testing.T, root string) map[string]any {
 		all["HostConfig."+name] = value
 	}
 	all["Config.Image"] = c.Image // the ID, whichever name was used
-	if all["Config.Hostname"] == c.ID[:12] || all["Config.Hostname"] == c.machine {
-		delete(all, "Config.Hostname") // the default
+	service := fmt.Sprint(object(all["Config.Labels"])["com.docker.swarm.service.name"])
+	defaultHostnames := []any{c.ID[:12], c.machine, strings.ReplaceAll(service, "_", "-") + "-1"}
+	if slices.Contains(defaultHostnames, all["Config.Hostname"]) {
+		delete(all, "Config.Hostname")
+	}
+	logOptions := object(object(all["HostConfig.LogConfig"])["Config"])
+	if maps.Equal(logOptions, map[string]any{"max-file": "3", "max-size": "20m"}) {
+		clear(logOptions) // the default of tasks
 	}
 	for published := range object(all["HostConfig.PortBindings"]) {
 		delete(object(all["Config.ExposedPorts"]), published)
