@@ -54,10 +54,12 @@ func effects() []Row {
 	return []Row{
 		{Keys: "command entrypoint user working_dir init read_only tty stdin_open stop_signal stop_grace_period " +
 			"cap_add cap_drop sysctls ulimits ulimits.*.soft ulimits.*.hard dns dns_opt dns_search extra_hosts " +
-			"group_add oom_score_adj mem_swappiness isolation logging logging.driver logging.options profiles " +
+			"group_add oom_score_adj mem_swappiness isolation profiles " +
 			"extends extends.file extends.service env_file env_file.path env_file.required " +
 			"healthcheck healthcheck.test healthcheck.disable healthcheck.interval healthcheck.timeout " +
 			"healthcheck.retries healthcheck.start_period healthcheck.start_interval", Text: asInCompose},
+		{Keys: "logging logging.driver logging.options",
+			Text: asInCompose + ", with [a default limit](../applications/containers.md) for the size"},
 		{Keys: "env_file.format", Text: "`raw` is refused"},
 		{Keys: "environment", Text: asInCompose + ", except that the swarm expands `{{.Task.Slot}}` and the " +
 			"like. Write `{{\"{{\"}}` for two braces"},
