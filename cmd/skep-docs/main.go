@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/skep/skep/internal/cli"
+	clicommand "github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/lib/version"
 )
 
@@ -29,7 +30,7 @@ const intro = `# Commands
 Made from the commands by ` + "`make docs`" + `. A flag of the form ` + "`--flag VALUE`" + ` may also be written ` + "`-flag VALUE`, `-flag=VALUE` or `--flag=VALUE`" + `.
 Flags of ` + "`skep manage` and `skep daemon`" + ` can stand in a [configuration file](configuration.md).
 
-For each command with the flag ` + "`--context`" + `: ` + cli.APIHelp + "\n"
+For each command with the flag ` + "`--context`" + `: ` + clicommand.APIHelp + "\n"
 
 // variables are the environment variables that skep reads.
 var variables = []struct{ name, use string }{
@@ -122,7 +123,7 @@ func commands(of *cobra.Command) []*cobra.Command {
 }
 
 func writeCommand(w io.Writer, command *cobra.Command) {
-	about := strings.ReplaceAll(command.Long, "\n\n"+cli.APIHelp, "") // the introduction has that paragraph
+	about := strings.ReplaceAll(command.Long, "\n\n"+clicommand.APIHelp, "") // the introduction has that paragraph
 	if about == "" {
 		about = command.Short + "."
 	}

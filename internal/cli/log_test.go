@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/cli/command"
 )
 
 // levelOf returns the lowest level that skep logs with a given command line.
@@ -15,7 +17,7 @@ func levelOf(t *testing.T, debug string, args ...string) slog.Level {
 	root := newRootCommand(func(name string) string { return map[string]string{"DEBUG": debug}[name] })
 	var logger *slog.Logger
 	root.AddCommand(&cobra.Command{Use: "probe", RunE: func(cmd *cobra.Command, _ []string) (err error) {
-		logger, err = newLogger(cmd)
+		logger, err = command.NewLogger(cmd)
 		return err
 	}})
 	root.SetErr(io.Discard)
@@ -23,12 +25,12 @@ func levelOf(t *testing.T, debug string, args ...string) slog.Level {
 	if err := root.Execute(); err != nil {
 		t.Fatal(err)
 	}
-	for _, level := range []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError, levelFatal} {
+	for _, level := range []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError, slog.LevelError + 4} {
 		if logger.Enabled(context.Background(), level) {
 			return level
 		}
 	}
-	return levelPanic
+	return slog.LevelError + 8
 }
 
 func TestLog_hasTheRequestedLevel(t *testing.T) {
@@ -47,8 +49,8 @@ func TestLog_hasTheRequestedLevel(t *testing.T) {
 		{"a level overrides $DEBUG", "1", []string{"--log-level", "warn"}, slog.LevelWarn},
 		{"a level overrides --debug", "", []string{"--debug", "-l", "error"}, slog.LevelError},
 		{"an explicit default level overrides --debug", "", []string{"--debug", "-l", "info"}, slog.LevelInfo},
-		{"fatal", "", []string{"-l", "fatal"}, levelFatal},
-		{"panic", "", []string{"-l", "panic"}, levelPanic},
+		{"fatal", "", []string{"-l", "fatal"}, slog.LevelError + 4},
+		{"panic", "", []string{"-l", "panic"}, slog.LevelError + 8},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if got := levelOf(t, tc.debug, tc.args...); got != tc.want {

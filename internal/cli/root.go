@@ -1,5 +1,5 @@
-// Package cli implements the command line of skep, with one file per command. It parses and
-// validates flags and calls the package that does the work; it contains no other logic.
+// Package cli implements the command line of skep, with a package for each group of the help. A command
+// parses and validates flags and calls the package that does the work; it contains no other logic.
 package cli
 
 import (
@@ -14,7 +14,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/flagsyntax"
+	"github.com/skep/skep/internal/cli/labcmd"
+	"github.com/skep/skep/internal/cli/repaircmd"
+	"github.com/skep/skep/internal/cli/stackcmd"
+	"github.com/skep/skep/internal/cli/standalonecmd"
+	"github.com/skep/skep/internal/cli/swarmcmd"
 	"github.com/skep/skep/internal/lib/version"
 )
 
@@ -24,12 +30,6 @@ type Streams struct {
 	Out io.Writer
 	Err io.Writer
 }
-
-// ExitError ends the program with status Code without printing a message. The command has
-// already printed it.
-type ExitError struct{ Code int }
-
-func (e ExitError) Error() string { return fmt.Sprintf("exit status %d", e.Code) }
 
 // Main runs skep with args (without the program's name) and returns its exit
 // status. SIGINT and SIGTERM cancel the command's context; a second one ends
@@ -44,7 +44,7 @@ func Main(args []string, streams Streams) int {
 // Run is Main without signal handling: canceling ctx has the effect of the first signal.
 func Run(ctx context.Context, args []string, streams Streams) int {
 	err := execute(ctx, args, streams)
-	var exit ExitError
+	var exit command.ExitError
 	switch {
 	case err == nil:
 		return 0
@@ -75,10 +75,6 @@ func execute(ctx context.Context, args []string, streams Streams) error {
 // Command returns the root command with all subcommands, for tools that generate documentation.
 func Command() *cobra.Command { return newRootCommand(func(string) string { return "" }) }
 
-// experimentalFlag is a flag of all commands for compatibility with standalone Swarm. Only
-// manage and daemon use it.
-const experimentalFlag = "experimental"
-
 func newRootCommand(getenv func(string) string) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "skep",
@@ -103,42 +99,31 @@ Flags can be written with one dash or two: -strategy binpack is the same as
 		Args:          cobra.ArbitraryArgs,
 		// Report an invalid log level before the command starts.
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := logLevel(cmd)
+			_, err := command.LogLevel(cmd)
 			return err
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cmd.Help()
 			}
-			return unknownCommand(cmd, args)
+			return command.Unknown(cmd, args)
 		},
 	}
 	// Arguments after an unknown command are not flags of the root command.
 	root.Flags().SetInterspersed(false)
-	addLogFlags(root, getenv)
-	root.PersistentFlags().Bool(experimentalFlag, false, "report experimental mode in docker info and docker version (manage and daemon only)")
-	addGroup(root, "stack", "Work with the stack of a Compose file",
-		newDeployCommand(),
-		newRunCommand(),
-		newLogsCommand(),
-		newForwardCommand(),
-		newHistoryCommand(),
-		newRollbackCommand(),
-	)
-	addGroup(root, "swarm", "Run a swarm", newSocketCommand(), newDaemonCommand(),
-		newTakeoverCommand(), newUICommand(), newImageCommand(), newVolumeCommand(), newUserCommand(), newDrainCommand())
-	addGroup(root, "repair", "Examine, back up and repair a swarm",
-		newSwarmDoctorCommand(), newNetCommand(), newBackupCommand(), newRestoreCommand(), newRecoverCommand(),
-		newReconnectCommand())
-	addGroup(root, "standalone", "Put one Docker API in front of engines, without a swarm",
-		newManageCommand(), newJoinCommand(), newListCommand(), newCreateCommand(), newHubCommand())
-	root.AddCommand(newLabCommand(), newVersionCommand())
+	command.AddLogFlags(root, getenv)
+	root.PersistentFlags().Bool(command.ExperimentalFlag, false, "report experimental mode in docker info and docker version (manage and daemon only)")
+	addGroup(root, "stack", "Work with the stack of a Compose file", stackcmd.Commands())
+	addGroup(root, "swarm", "Run a swarm", swarmcmd.Commands())
+	addGroup(root, "repair", "Examine, back up and repair a swarm", repaircmd.Commands())
+	addGroup(root, "standalone", "Put one Docker API in front of engines, without a swarm", standalonecmd.Commands())
+	root.AddCommand(labcmd.Command(), newVersionCommand())
 	root.SetHelpCommand(newHelpCommand(root))
 	return root
 }
 
 // addGroup adds commands that the help lists under a title.
-func addGroup(root *cobra.Command, id, title string, commands ...*cobra.Command) {
+func addGroup(root *cobra.Command, id, title string, commands []*cobra.Command) {
 	root.AddGroup(&cobra.Group{ID: id, Title: title + ":"})
 	for _, cmd := range commands {
 		cmd.GroupID = id

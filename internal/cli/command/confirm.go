@@ -1,0 +1,46 @@
+package command
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+)
+
+var errDeclined = errors.New("canceled; nothing was changed")
+
+// Confirm prints a warning. If the input is a terminal, it then returns an error unless the user agrees to go on.
+func Confirm(cmd *cobra.Command, warning string) error {
+	if _, err := fmt.Fprintln(cmd.OutOrStdout(), warning); err != nil {
+		return err
+	}
+	if !CanAsk(cmd) {
+		return nil
+	}
+	// The output may go to a file, and the user has to see the question.
+	fmt.Fprint(cmd.ErrOrStderr(), "Go on? [y/N] ")
+	answer := make(chan string, 1)
+	// A read from a terminal cannot be interrupted. After a signal, it ends with the program.
+	go func() {
+		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n') // the end of the input means no
+		answer <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case line := <-answer:
+		if line == "y" || line == "yes" {
+			return nil
+		}
+	case <-cmd.Context().Done():
+	}
+	return errDeclined
+}
+
+// CanAsk reports whether the input is a terminal.
+func CanAsk(cmd *cobra.Command) bool {
+	in, isFile := cmd.InOrStdin().(*os.File)
+	return isFile && term.IsTerminal(int(in.Fd()))
+}

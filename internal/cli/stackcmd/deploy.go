@@ -1,0 +1,196 @@
+package stackcmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/sirupsen/logrus"
+	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/deploy"
+	"github.com/skep/skep/internal/deploy/build"
+	"github.com/skep/skep/internal/deploy/composefile"
+	"github.com/skep/skep/internal/docker/dockerhost"
+	"github.com/skep/skep/internal/docker/registrylogin"
+)
+
+// wouldChange is the exit status of a dry run with changes. Errors have 1.
+const wouldChange = 2
+
+type deployFlags struct {
+	docker                       command.APIFlags
+	project                      composefile.Options
+	config                       deploy.Config
+	dryRun, json, yes, withLogin bool
+}
+
+func newDeployCommand() *cobra.Command {
+	var f deployFlags
+	cmd := &cobra.Command{
+		Use:   "deploy [flags] [STACK]",
+		Short: "Deploy a Compose file as a stack: plan, apply, and wait",
+		Long: `Deploy a Compose file as a stack: plan, apply, and wait.
+
+The command reads the files as docker compose does, shows what would change, and asks if
+its input is a terminal. It waits for earlier deploys of the stack, and ends when the
+services that it changes or needs run, or with the cause of a failure.
+Without STACK, the stack has the name of the project.
+
+` + command.APIHelp,
+		Example: `  skep deploy
+  skep deploy -f compose.yaml -f production.yaml --rollback shop
+  skep deploy --dry-run --json`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.check(); err != nil {
+				return err
+			}
+			f.project.Name = strings.Join(args, "")
+			return f.run(cmd)
+		},
+	}
+	flags := cmd.Flags()
+	f.docker.Add(flags)
+	flags.StringArrayVarP(&f.project.Files, "file", "f", nil,
+		"Compose `FILE`, or - for the input; later ones override (default: $COMPOSE_FILE, then compose.yaml and its override)")
+	flags.StringArrayVar(&f.project.EnvFiles, "env-file", nil, "`FILE` with variables (default: .env)")
+	flags.StringArrayVar(&f.project.Profiles, "profile", nil, "`NAME` of a profile to activate (default: $COMPOSE_PROFILES)")
+	flags.StringVar(&f.project.Directory, "project-directory", "",
+		"`DIRECTORY` to which paths are relative (default: that of the first file)")
+	flags.BoolVar(&f.config.Prune, "prune", false, "remove the stack's services, networks, secrets and configs that the files lack")
+	flags.BoolVar(&f.config.Rollback, "rollback", false, "after a failure, roll back all services that this deploy has changed")
+	f.addPlanFlags(cmd)
+	return cmd
+}
+
+// addPlanFlags adds the flags that skep rollback has too.
+func (f *deployFlags) addPlanFlags(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.BoolVar(&f.dryRun, "dry-run", false, "only show the plan; the exit status is 2 if it has changes")
+	flags.BoolVar(&f.json, "json", false, "with --dry-run, print the plan as JSON")
+	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	flags.DurationVar(&f.config.Timeout, "timeout", 10*time.Minute, "how long to wait for the services, without builds")
+	flags.BoolVar(&f.withLogin, "with-registry-auth", false, "store your logins to registries with the services")
+}
+
+func (f *deployFlags) check() error {
+	if f.json && !f.dryRun {
+		return errors.New("--json needs --dry-run")
+	}
+	if f.config.Timeout <= 0 {
+		return errors.New("--timeout must be more than 0")
+	}
+	return nil
+}
+
+func (f *deployFlags) run(cmd *cobra.Command) error {
+	ctx, out := cmd.Context(), cmd.OutOrStdout()
+	// compose-go warns through this logger, such as of variables that are not set.
+	logrus.SetOutput(cmd.ErrOrStderr())
+	logrus.SetFormatter(composeWarnings{})
+	f.project.Environ, f.project.Stdin = os.Environ(), cmd.InOrStdin()
+	project, err := composefile.Load(ctx, f.project)
+	if err != nil {
+		return err
+	}
+	endpoint, err := f.connect(out, project)
+	if err != nil {
+		return err
+	}
+	defer f.config.API.Close()
+	f.config.Unattended = f.yes || !command.CanAsk(cmd)
+	d, err := deploy.Prepare(ctx, f.config, project)
+	if err != nil {
+		return err
+	}
+	return f.carryOut(cmd, d, endpoint)
+}
+
+// carryOut shows a plan, and applies it unless the flags or the user say no.
+func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment, endpoint *dockerhost.Endpoint) (err error) {
+	ctx, out := cmd.Context(), cmd.OutOrStdout()
+	title := fmt.Sprintf("Plan for the stack %s at %s", d.Plan.Stack, endpoint)
+	if d.Plan.Restores != 0 {
+		title += fmt.Sprintf(", back to deploy %d", d.Plan.Restores)
+	}
+	text := fmt.Sprintf("%s:\n%s", title, d.Plan)
+	if !d.Plan.Changes {
+		text += "Nothing to change.\n"
+	}
+	switch {
+	case f.json:
+		encoder := json.NewEncoder(out)
+		encoder.SetIndent("", "  ")
+		err = encoder.Encode(d.Plan)
+	case f.dryRun || f.yes || !d.Plan.Changes:
+		_, err = io.WriteString(out, text)
+	default:
+		err = command.Confirm(cmd, strings.TrimSuffix(text, "\n"))
+	}
+	switch {
+	case err == nil && f.dryRun && d.Plan.Changes:
+		return command.ExitError{Code: wouldChange}
+	case err != nil || f.dryRun:
+		return err
+	}
+	err = d.Apply(ctx)
+	switch {
+	case errors.Is(err, deploy.ErrPlanChanged):
+		fmt.Fprintln(out, "The stack or its source has changed meanwhile.")
+		return f.carryOut(cmd, d, endpoint)
+	case err != nil:
+	case len(d.Broken) > 0:
+		_, err = fmt.Fprintf(out, "The stack %s runs, except for %s.\n", d.Plan.Stack, strings.Join(d.Broken, ", "))
+	default:
+		_, err = fmt.Fprintf(out, "The stack %s runs.\n", d.Plan.Stack)
+	}
+	return err
+}
+
+// connect completes the configuration of the deployment.
+func (f *deployFlags) connect(out io.Writer, project *composefile.Project) (*dockerhost.Endpoint, error) {
+	endpoint, err := f.docker.Find(os.Getenv)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.openLogins(endpoint); err != nil {
+		return nil, err
+	}
+	f.config.Progress = out
+	f.config.Build = func(ctx context.Context, b *build.Build) error {
+		return b.Run(ctx, endpoint.Flags(), project.Environment, out)
+	}
+	f.config.API, err = endpoint.Connect()
+	return endpoint, err
+}
+
+func (f *deployFlags) openLogins(endpoint *dockerhost.Endpoint) error {
+	if !f.withLogin {
+		return nil
+	}
+	logins, err := registrylogin.Open(endpoint.ConfigDir)
+	if err == nil {
+		f.config.Login = logins.Login
+	} else if !errors.Is(err, os.ErrNotExist) { // without the file, the user has no logins
+		return fmt.Errorf("--with-registry-auth: %w", err)
+	}
+	return nil
+}
+
+// composeWarnings prints each warning of compose-go once, as a plain line. It holds those that it has printed.
+type composeWarnings map[string]bool
+
+func (printed composeWarnings) Format(entry *logrus.Entry) ([]byte, error) {
+	if printed[entry.Message] {
+		return nil, nil
+	}
+	printed[entry.Message] = true
+	return []byte("Warning: " + entry.Message + "\n"), nil
+}

@@ -1,0 +1,80 @@
+package stackcmd
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/deploy"
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/swarm/model/history"
+)
+
+func newHistoryCommand() *cobra.Command {
+	var target stackFlags
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "history [flags] [STACK]",
+		Short: "List the last deploys of a stack",
+		Long: `List the last deploys of a stack.
+
+The managers keep the last five deploys, and the last five that have succeeded; skep rollback
+returns to one of those. Without STACK, the stack is that of the project in this directory.
+
+` + command.APIHelp,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: target.completeStacks,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := target.connect(cmd)
+			if err != nil {
+				return err
+			}
+			defer c.Docker.Close()
+			name, err := c.stackName(args)
+			if err != nil {
+				return err
+			}
+			h, err := deploy.History(cmd.Context(), c.Docker, name)
+			switch {
+			case err != nil:
+				return err
+			case asJSON:
+				encoder := json.NewEncoder(cmd.OutOrStdout())
+				encoder.SetIndent("", "  ")
+				return encoder.Encode(h.Deploys)
+			case len(h.Deploys) == 0:
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "The stack %s has no history yet: skep deploy begins it.\n", name)
+				return err
+			}
+			return printHistory(cmd.OutOrStdout(), h, time.Local)
+		},
+	}
+	target.add(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the deploys as JSON")
+	return cmd
+}
+
+// printHistory prints a line for each change of each deploy.
+func printHistory(out io.Writer, h history.History, zone *time.Location) error {
+	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(table, "DEPLOY\tTIME\tUSER\tOUTCOME\tCHANGES")
+	for _, d := range h.Deploys {
+		var changes []string
+		for _, line := range d.Lines() {
+			changes = append(changes, plan.Printable(line))
+		}
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", d.Number, d.Time.In(zone).Format("2006-01-02 15:04 MST"),
+			plan.Printable(d.User), d.Outcome, cmp.Or(strings.Join(changes, "\n\t\t\t\t"), "-"))
+	}
+	if previous := h.Previous(); previous != 0 {
+		fmt.Fprintf(table, "\nskep rollback returns to deploy %d.\n", previous)
+	}
+	return table.Flush()
+}

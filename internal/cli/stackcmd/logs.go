@@ -1,0 +1,202 @@
+package stackcmd
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/cli/volumetext"
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/api/swarmapi"
+)
+
+type logsFlags struct {
+	stackFlags
+	follow, timestamps, noColor bool
+	since, tail                 string
+}
+
+func newLogsCommand() *cobra.Command {
+	var f logsFlags
+	cmd := &cobra.Command{
+		Use:   "logs [flags] [STACK|SERVICE...]",
+		Short: "Show the logs of a stack or of some services, merged by time",
+		Long: `Show the logs of a stack or of some services, merged by time.
+
+With --follow, the command also shows new tasks, and the new services of a stack. All lines
+go to the standard output. Reports of missing lines go to the standard error.
+
+` + stackHelp,
+		Example: `  skep logs -f --tail 20
+  skep logs --since 1h web db`,
+		RunE: f.run,
+		ValidArgsFunction: func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
+			return f.complete(cmd, func(c *stackClient) []string { return append(c.serviceNames(), c.stackNames()...) })
+		},
+	}
+	f.add(cmd)
+	flags := cmd.Flags()
+	flags.BoolVarP(&f.follow, "follow", "f", false, "wait for new lines")
+	flags.StringVar(&f.since, "since", "", "only lines after a `TIME`, such as 90m, 2027-01-31 or 2027-01-31T08:00:00Z")
+	flags.StringVarP(&f.tail, "tail", "n", "all", "`NUMBER` of past lines of each task")
+	flags.BoolVarP(&f.timestamps, "timestamps", "t", false, "show the time of each line")
+	flags.BoolVar(&f.noColor, "no-color", false, "show names without colours, as $NO_COLOR does")
+	return cmd
+}
+
+func (f *logsFlags) run(cmd *cobra.Command, args []string) error {
+	since, err := parseSince(f.since, time.Now())
+	if err != nil {
+		return err
+	}
+	c, err := f.connect(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Docker.Close()
+	query, err := c.selectLogs(args)
+	if err != nil {
+		return err
+	}
+	query.Set("follow", strconv.FormatBool(f.follow))
+	query.Set("since", since)
+	query.Set("tail", f.tail)
+	resp, err := c.Open(cmd.Context(), http.MethodGet, swarmapi.LogsPath, query, http.NoBody)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	printer := &logPrinter{
+		out: bufio.NewWriter(cmd.OutOrStdout()), notices: cmd.ErrOrStderr(), timestamps: f.timestamps,
+		colored: !f.noColor && os.Getenv("NO_COLOR") == "" && volumetext.IsTerminal(cmd.OutOrStdout()),
+	}
+	printer.expect(c, query)
+	if err := printer.printAll(resp.Body); cmd.Context().Err() == nil {
+		return err
+	}
+	return nil // Ctrl+C is the usual end
+}
+
+// selectLogs returns the query for names. A name means a service if there is one, and otherwise a stack.
+func (c *stackClient) selectLogs(names []string) (url.Values, error) {
+	query := url.Values{}
+	if len(names) == 0 {
+		name, err := c.stackName(nil)
+		return url.Values{"stack": {name}}, err
+	}
+	for _, name := range names {
+		service, err := c.service(name)
+		switch {
+		case err == nil:
+			query.Add("service", service.Spec.Name)
+		case slices.Contains(c.stackNames(), name):
+			query.Add("stack", name)
+		default:
+			return nil, err
+		}
+	}
+	return query, nil
+}
+
+// parseSince returns a time in RFC 3339, or "" for an empty text. Like docker, it reads a time without a zone as local.
+func parseSince(text string, now time.Time) (string, error) {
+	if _, err := strconv.ParseFloat(text, 64); err == nil || text == "" {
+		return text, nil // seconds since 1970
+	}
+	if ago, err := time.ParseDuration(text); err == nil {
+		return now.Add(-ago).Format(time.RFC3339Nano), nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), now.Location()); err == nil {
+			return t.Format(time.RFC3339Nano), nil
+		}
+	}
+	return "", fmt.Errorf("--since %s: give a duration such as 90m or 48h, or a time such as 2027-01-31T08:00", text)
+}
+
+// logPrinter prints lines behind the names of their tasks.
+type logPrinter struct {
+	out                 *bufio.Writer
+	notices             io.Writer
+	timestamps, colored bool
+
+	prefix   string   // is cut from the names of services
+	width    int      // of the longest name so far
+	services []string // a service's index chooses its colour
+}
+
+// expect prepares the width and the colours for the services that a query has now.
+func (p *logPrinter) expect(c *stackClient, query url.Values) {
+	if stacks := query["stack"]; len(stacks) == 1 && !query.Has("service") {
+		p.prefix = stacks[0] + "_"
+	} else if c.stack != "" {
+		p.prefix = c.stack + "_"
+	}
+	for _, s := range c.services {
+		if slices.Contains(query["service"], s.Spec.Name) || slices.Contains(query["stack"], s.Spec.Labels[stack.Label]) {
+			p.services = append(p.services, s.Spec.Name)
+			p.width = max(p.width, len(strings.TrimPrefix(s.Spec.Name, p.prefix)+".1"))
+		}
+	}
+	slices.Sort(p.services)
+}
+
+func (p *logPrinter) printAll(body io.Reader) error {
+	lines := bufio.NewReader(body)
+	for {
+		var line swarmapi.LogLine
+		encoded, err := lines.ReadBytes('\n')
+		if errors.Is(err, io.EOF) && len(encoded) == 0 {
+			return nil
+		}
+		if err == nil {
+			err = json.Unmarshal(encoded, &line)
+		}
+		switch {
+		case err != nil:
+			return errors.Join(fmt.Errorf("the log has broken off: %w; run the command again, with --since", err), p.out.Flush())
+		case line.Error != "":
+			return errors.Join(errors.New(line.Error), p.out.Flush())
+		case line.Notice:
+			err = p.out.Flush()
+			fmt.Fprintln(p.notices, plan.Printable(line.Text))
+		default:
+			p.print(line)
+		}
+		if err == nil && lines.Buffered() == 0 {
+			err = p.out.Flush()
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (p *logPrinter) print(line swarmapi.LogLine) {
+	name := plan.Printable(strings.TrimPrefix(line.Service, p.prefix) + "." + line.Task)
+	p.width = max(p.width, len(name))
+	name = fmt.Sprintf("%-*s |", p.width, name)
+	if p.colored {
+		if !slices.Contains(p.services, line.Service) {
+			p.services = append(p.services, line.Service)
+		}
+		colors := []int{36, 33, 32, 35, 34, 96, 93, 92, 95, 94} // all but red, which would look like an error
+		name = fmt.Sprintf("\x1b[%dm%s\x1b[0m", colors[slices.Index(p.services, line.Service)%len(colors)], name)
+	}
+	if p.timestamps {
+		name += " " + line.Time.Format("2006-01-02T15:04:05.000000000Z07:00")
+	}
+	fmt.Fprintln(p.out, name, line.Text)
+}

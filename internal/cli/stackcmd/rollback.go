@@ -1,0 +1,69 @@
+package stackcmd
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/deploy"
+)
+
+type rollbackFlags struct {
+	deployFlags
+	target stackFlags
+	to     int
+}
+
+func newRollbackCommand() *cobra.Command {
+	var f rollbackFlags
+	cmd := &cobra.Command{
+		Use:   "rollback [flags] [STACK]",
+		Short: "Return a stack to an earlier deploy: plan, apply, and wait",
+		Long: `Return a stack to an earlier deploy: plan, apply, and wait.
+
+The services get the settings, images, secrets and configs that they had then. No files are
+needed. Data does not go back, no migration runs or is undone, and no service is removed.
+Without STACK, the stack is that of the project in this directory.
+
+` + command.APIHelp,
+		Example: `  skep rollback
+  skep rollback --to 12 --dry-run shop`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: f.target.completeStacks,
+		RunE:              f.run,
+	}
+	f.target.add(cmd)
+	f.addPlanFlags(cmd)
+	cmd.Flags().IntVar(&f.to, "to", 0,
+		"`NUMBER` of a deploy in skep history (default: the last good one before what the stack runs)")
+	return cmd
+}
+
+func (f *rollbackFlags) run(cmd *cobra.Command, args []string) error {
+	if cmd.Flags().Changed("to") && f.to < 1 {
+		return errors.New("--to needs the number of a deploy; see skep history")
+	}
+	if err := f.check(); err != nil {
+		return err
+	}
+	c, err := f.target.connect(cmd)
+	if err != nil {
+		return err
+	}
+	defer c.Docker.Close()
+	name, err := c.stackName(args)
+	if err != nil {
+		return err
+	}
+	if err := f.openLogins(c.Endpoint); err != nil {
+		return err
+	}
+	f.config.API, f.config.Progress = c.Docker, cmd.OutOrStdout()
+	f.config.Unattended = f.yes || !command.CanAsk(cmd)
+	d, err := deploy.PrepareRollback(cmd.Context(), f.config, name, f.to)
+	if err != nil {
+		return err
+	}
+	return f.carryOut(cmd, d, c.Endpoint)
+}

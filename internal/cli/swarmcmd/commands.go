@@ -1,0 +1,12 @@
+// Package swarmcmd has the commands that run a swarm.
+package swarmcmd
+
+import "github.com/spf13/cobra"
+
+// Commands returns the commands of this group.
+func Commands() []*cobra.Command {
+	return []*cobra.Command{
+		newSocketCommand(), newDaemonCommand(), newTakeoverCommand(), newUICommand(),
+		newImageCommand(), newVolumeCommand(), newUserCommand(), newDrainCommand(),
+	}
+}

@@ -1,0 +1,180 @@
+package swarmcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/volumetext"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+)
+
+func newDrainCommand() *cobra.Command {
+	var api command.APIFlags
+	var d nodeDrain
+	var shutdown bool
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:   "drain [flags] NODE",
+		Short: "Drain a node, and wait until its machine may be switched off",
+		Long: `Drain a node, and wait until its machine may be switched off; the exit status is 0 then.
+
+It changes nothing if the managers need the node for their majority, if the data of a
+replica cannot move, or if a task would not start again. The managers carry the drain
+out, so it continues if this command ends. Containers that are not tasks keep running.
+A reboot needs no drain.
+
+` + command.APIHelp,
+		Example: `  skep drain n2
+  skep drain --keep-data n2`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if shutdown {
+				return cobra.ExactArgs(0)(cmd, args)
+			}
+			return cobra.ExactArgs(1)(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if d.daemon, err = api.Extensions(); err != nil {
+				return err
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			defer cancel()
+			if shutdown {
+				return d.daemon.Request(ctx, http.MethodPost, drain.Path, nil, nil)
+			}
+			d.name, d.out = args[0], cmd.OutOrStdout()
+			return d.run(ctx)
+		},
+	}
+	flags := cmd.Flags()
+	api.Add(flags)
+	flags.BoolVar(&d.keepData, "keep-data", false, "move no data: its replicas stop, and wait until the node is active")
+	flags.BoolVar(&d.force, "force", false, "accept the loss of the majority, of a task, or of a task's directory")
+	flags.DurationVar(&timeout, "timeout", 30*time.Minute, "`DURATION` after which the command fails")
+	flags.BoolVar(&shutdown, "shutdown", false,
+		"for init systems, without NODE: end all tasks of the node at --host until its skep restarts")
+	return cmd
+}
+
+// drainPollInterval is the time between two requests for the status of a drain.
+const drainPollInterval = time.Second
+
+// nodeDrain is one run of skep drain.
+type nodeDrain struct {
+	daemon          *command.ExtensionClient
+	name            string
+	keepData, force bool
+	out             io.Writer
+}
+
+func (d *nodeDrain) run(ctx context.Context) error {
+	id, err := d.begin(ctx)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(d.out, "Draining %s. To use it again: docker node update --availability active %[1]s\n", d.name)
+	status, err := d.follow(ctx, id)
+	if err != nil {
+		return err
+	}
+	if problems := d.problems(status.Risks, status.Blocked); problems != "" {
+		return fmt.Errorf("%s is not ready to be switched off:%s", d.name, problems)
+	}
+	if len(status.Left) > 0 {
+		fmt.Fprintf(d.out, "Note:%s\n", bullets(status.Left))
+	}
+	fmt.Fprintf(d.out, "%s may be switched off.\n", d.name)
+	return nil
+}
+
+// begin drains the node if nothing blocks that, and returns its ID.
+func (d *nodeDrain) begin(ctx context.Context) (id string, err error) {
+	found, err := d.daemon.Docker.NodeInspect(ctx, d.name, client.NodeInspectOptions{})
+	if err != nil {
+		return "", err
+	}
+	n := found.Node
+	var status drain.Status
+	query := url.Values{"losses": {"true"}, "volumes": {strconv.FormatBool(!d.keepData)}}
+	if err := d.daemon.Request(ctx, http.MethodGet, drain.Path+"/"+n.ID, query, &status); err != nil {
+		return "", err
+	}
+	if problems := d.problems(status.Risks, status.Immovable); problems != "" {
+		return "", fmt.Errorf("cannot drain %s, and nothing was changed:%s", d.name, problems)
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, n.Spec.Labels)
+	delete(labels, skeplabel.KeepData)
+	if d.keepData {
+		labels[skeplabel.KeepData] = "true"
+	}
+	n.Spec.Availability, n.Spec.Labels = swarm.NodeAvailabilityDrain, labels
+	_, err = d.daemon.Docker.NodeUpdate(ctx, n.ID, client.NodeUpdateOptions{Version: n.Version, Spec: n.Spec})
+	return n.ID, err
+}
+
+// follow prints each new step of the drain, until nothing is under way. The status must be the same twice, because
+// the managers' components react to each other's changes with a short delay.
+func (d *nodeDrain) follow(ctx context.Context, id string) (drain.Status, error) {
+	var last drain.Status
+	printed := map[string]bool{}
+	for backoff.Sleep(ctx, drainPollInterval) == nil {
+		var status drain.Status
+		switch err := d.daemon.Request(ctx, http.MethodGet, drain.Path+"/"+id, nil, &status); {
+		case ctx.Err() != nil:
+			continue
+		case isFinal(err):
+			return status, err
+		case err != nil:
+			status.Moving = []string{err.Error()}
+		case !status.Drained:
+			return status, fmt.Errorf("%s is no longer drained; moves of volumes that have begun go on", d.name)
+		case len(status.Moving) == 0 && reflect.DeepEqual(status, last):
+			return status, nil
+		}
+		for _, step := range status.Moving {
+			if !printed[step] {
+				fmt.Fprintln(d.out, "  "+volumetext.Printable(step))
+			}
+			printed[step] = true
+		}
+		last = status
+	}
+	return last, fmt.Errorf("the drain of %s continues, and has not ended yet:%s", d.name,
+		bullets(slices.Concat(last.Moving, last.Blocked)))
+}
+
+// problems returns the lines of an error with the ways out, or "" if nothing blocks the drain.
+func (d *nodeDrain) problems(risks, data []string) (text string) {
+	if len(risks) > 0 && !d.force {
+		text = bullets(risks) + "\nTo accept that, add --force."
+	}
+	if len(data) > 0 {
+		text += bullets(data) + "\nWith --keep-data, such replicas stop and wait for the node."
+	}
+	return text
+}
+
+// bullets returns a list in which each item begins a new line.
+func bullets(items []string) string {
+	var b strings.Builder
+	for _, item := range items {
+		b.WriteString("\n- " + volumetext.Printable(item))
+	}
+	return b.String()
+}

@@ -1,0 +1,190 @@
+package swarmcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/volumetext"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+func newVolumeMoveCommand() *cobra.Command {
+	var api command.APIFlags
+	var move volumeMove
+	var cancel bool
+	cmd := &cobra.Command{
+		Use:   "move [flags] NAME NODE",
+		Short: "Move a volume and its service to another node",
+		Long: `Move a volume and its service to another node.
+
+The swarm copies the image and the data to NODE (a hostname or an ID) while the tasks run.
+It then stops them, copies what has changed, and starts them there. Other volumes that
+they write to move along. If a step fails, the move is undone and the exit status is 1.
+The source stays as an older copy until you remove it. Directories are not moved: stop
+their services, export them, and import them with --node.
+
+The managers carry the move out, so it continues if this command is interrupted. Run the
+command again to follow it.
+
+` + command.APIHelp,
+		Example: `  skep volume move shop_db n2
+  skep volume move --detach shop_db n2
+  skep volume move --cancel shop_db`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cancel {
+				return cobra.ExactArgs(1)(cmd, args)
+			}
+			return cobra.ExactArgs(2)(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			move.name, move.out = args[0], cmd.OutOrStdout()
+			move.manager, err = connectVolumes(&api)
+			if err != nil {
+				return err
+			}
+			if cancel {
+				return move.cancel(cmd.Context())
+			}
+			move.node = args[1]
+			return move.run(cmd.Context())
+		},
+	}
+	flags := cmd.Flags()
+	api.Add(flags)
+	flags.BoolVarP(&move.detach, "detach", "d", false, "start the move and exit")
+	flags.BoolVar(&move.replace, "replace", false, "delete the data of a volume of this name on NODE, if it has any")
+	flags.BoolVar(&cancel, "cancel", false, "undo the move of NAME that is in progress; takes no NODE")
+	cmd.MarkFlagsMutuallyExclusive("cancel", "detach")
+	cmd.MarkFlagsMutuallyExclusive("cancel", "replace")
+	return cmd
+}
+
+const (
+	movePollInterval = 250 * time.Millisecond
+	// managerPatience is how long a move is followed without an answer. It is enough for a reboot.
+	managerPatience = 5 * time.Minute
+	// exitInterrupted is the exit status that shells report after Ctrl-C.
+	exitInterrupted = 130
+)
+
+// volumeMove is one run of skep volume move.
+type volumeMove struct {
+	manager         volumeClient
+	name, node      string
+	detach, replace bool
+	out             io.Writer
+}
+
+func (m *volumeMove) cancel(ctx context.Context) error {
+	if err := m.manager.post(ctx, m.name, "cancel-move", nil, nil); err != nil {
+		return err
+	}
+	fmt.Fprintf(m.out, "Canceled the move of %s. The data stays where it was.\n", m.name)
+	fmt.Fprintln(m.out, "If a drain or a constraint has caused the move, undo that too, or it will be tried again.")
+	return nil
+}
+
+func (m *volumeMove) run(ctx context.Context) error {
+	var started volumestatus.MoveResponse
+	query := url.Values{"node": {m.node}, "replace": {strconv.FormatBool(m.replace)}}
+	if err := m.manager.post(ctx, m.name, "move", query, &started); err != nil {
+		return err
+	}
+	if started.ID == "" {
+		fmt.Fprintf(m.out, "Volume %s is on %s already.\n", m.name, m.node)
+		return nil
+	}
+	what := m.name
+	along := slices.DeleteFunc(slices.Clone(started.Volumes), func(name string) bool { return name == m.name })
+	if len(along) > 0 {
+		what += ", together with " + strings.Join(along, ", ") + ","
+	}
+	fmt.Fprintf(m.out, "Moving %s to %s.\n", what, m.node)
+	hint := fmt.Sprintf("See skep volume ls, or undo it: skep volume move --cancel %s", m.name)
+	if m.detach {
+		fmt.Fprintln(m.out, hint)
+		return nil
+	}
+	moved, err := m.follow(ctx, started.ID)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		fmt.Fprintln(m.out, "The move continues. "+hint)
+		return command.ExitError{Code: exitInterrupted}
+	case err != nil:
+		return err
+	case moved.LastMove.Error != "":
+		return errors.New(volumetext.Printable(fmt.Sprintf("the move was undone, and %s stays on %s: %s",
+			m.name, moved.LastMove.From, moved.LastMove.Error)))
+	}
+	m.printResult(moved.LastMove, started.Volumes)
+	for _, apart := range moved.Apart {
+		fmt.Fprintln(m.out, volumetext.Printable(fmt.Sprintf("Warning: service %s also needs %s, which is on %s. "+
+			"Move that to %s too.", apart.Service, apart.Volume, apart.Node, m.node)))
+	}
+	return nil
+}
+
+// follow shows the progress of a move until it has ended, and returns the volume.
+func (m *volumeMove) follow(ctx context.Context, id string) (*volumestatus.Volume, error) {
+	progress := volumetext.NewProgress(m.out)
+	defer progress.ClearBar()
+	answered := time.Now()
+	for {
+		var v volumestatus.Volume
+		err := m.manager.call(ctx, http.MethodGet, "/"+m.name, nil, &v)
+		switch {
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case err != nil && (isFinal(err) || time.Since(answered) > managerPatience):
+			return nil, fmt.Errorf("cannot follow the move, which may continue (see skep volume ls): %w", err)
+		case err != nil:
+			progress.ShowOutage(err)
+		case v.Move != nil && v.Move.ID == id:
+			answered = time.Now()
+			progress.Show(v.Move)
+		case v.LastMove != nil && v.LastMove.ID == id:
+			return &v, nil
+		default:
+			return nil, errors.New("the move has ended, and its result is no longer known; see skep volume ls")
+		}
+		if err := backoff.Sleep(ctx, movePollInterval); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// isFinal reports whether a request would fail again after an election or a restart of the manager.
+func isFinal(err error) bool {
+	var refusal *command.RefusalError
+	return errors.As(err, &refusal) && refusal.Status < http.StatusInternalServerError
+}
+
+func (m *volumeMove) printResult(result *volumestatus.MoveResult, names []string) {
+	from := volumetext.Printable(result.From.String())
+	// The command is meant to be pasted into a shell, and workers choose their hostnames.
+	ref := from
+	if strings.ContainsFunc(from, func(r rune) bool { return !strings.ContainsRune(hostnameCharacters, r) }) {
+		ref = result.From.ID
+	}
+	var copies []string
+	for _, name := range names {
+		copies = append(copies, ref+"/"+name)
+	}
+	fmt.Fprintf(m.out, "Moved %s to %s.\n", strings.Join(names, ", "), m.node)
+	fmt.Fprintf(m.out, "The older copy stays on %s. To remove it: docker volume rm %s\n",
+		from, strings.Join(copies, " "))
+}
+
+const hostnameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
