@@ -34,6 +34,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/runapi"
 	"github.com/skep/skep/internal/swarm/api/swarmengine"
 	"github.com/skep/skep/internal/swarm/api/volumefiles"
+	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/network"
 	"github.com/skep/skep/internal/swarm/network/hostnet"
@@ -243,6 +244,7 @@ func assemble(
 	d.doctor = d.newDoctor(describer)
 	examiner.Report = func(ctx context.Context) any { return d.doctor.Examine(ctx) }
 	examiner.Facts = func(ctx context.Context) any { return d.doctor.NodeFacts(ctx) }
+	previews := scheduler.Config{Others: d.engines.Reservations(), Strategy: cfg.Node.Strategy, Volumes: cfg.Node.Volumes}
 	forUsers := engineproxy.Config{
 		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,
 		Networks: provide, Doctor: examiner, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
@@ -251,7 +253,7 @@ func assemble(
 		Routers: []dockerapi.Router{
 			volumefiles.Router{Node: d.node, Engines: d.engines},
 			runapi.Router{Node: d.node},
-			drainapi.Router{Node: d.node, Engines: d.engines.Volumes(), Settings: cfg.Node.Volumes},
+			drainapi.Router{Node: d.node, Engines: d.engines.Volumes(), Settings: cfg.Node.Volumes, Scheduler: scheduler.New(previews)},
 		},
 	}
 	forTasks := forUsers

@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access/scope"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -57,7 +58,7 @@ func (a *API) allowedRoutes() []route {
 	allow(deployer, a.pass, remove, "/services/{id}", "/secrets/{id}", "/configs/{id}")
 
 	// These check the stack themselves.
-	allow(viewer, a.pass, get, deploys)
+	allow(viewer, a.pass, get, deploys, "/services/{id}"+fit.Suffix)
 	allow(deployer, a.pass, get, deploys+"/{id}")
 	allow(deployer, a.pass, post, deploys, deploys+"/{id}", queue)
 	allow(deployer, a.pass, put, queue+"/{id}")

@@ -60,7 +60,7 @@ func Losses(ctx context.Context, v *store.View, engines localvolume.Engines, nod
 			risks = append(risks, t.GetServiceAnnotations().GetName()+", a command of skep run, would be stopped; wait for its end")
 			continue
 		}
-		if policy := s.GetSpec().GetTask().GetRestart(); policy != nil && policy.GetCondition() == swarmv1.RestartPolicy_NONE {
+		if neverRestarts(s) {
 			risks = append(risks, nameOf(t)+" would not start again, because its restart condition is none")
 		}
 		isOtherPlace := func(n *swarmv1.Node) bool { return n.GetId() != nodeID && tasks.NodeSuits(n, s) }

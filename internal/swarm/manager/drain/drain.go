@@ -29,6 +29,9 @@ type Status struct {
 	// Risks has the harm that a user may accept, and Immovable the data that a drain could not move. What needs
 	// the node's answers about its data is there only on request.
 	Risks, Immovable []string
+	// Effects says what a drain would do with each task of the node. It comes with the risks that need a request, and
+	// describes a drain with --keep-data unless Immovable was requested too. Older managers leave it out.
+	Effects []string
 	// Moving has all that is under way.
 	Moving []string
 	// Blocked has the replicas with data that was to move, and does not.
@@ -69,7 +72,7 @@ func replacement(v *store.View, t *swarmv1.Task) (next *swarmv1.Task) {
 	return next
 }
 
-// Progress returns the status of a node, without the results of Quorum, Losses and Immovable.
+// Progress returns the status of a node, without the results of Quorum, Losses, Immovable and Effects.
 func Progress(v *store.View, n *swarmv1.Node, now time.Time) *Status {
 	s := &Status{Drained: n.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN}
 	replicas := Replicas(v, n.GetId())

@@ -190,6 +190,9 @@ func TestFits(t *testing.T) {
 			if f.Fits(g, "n") != (want == "") {
 				t.Errorf("fits: %v", want != "")
 			}
+			if got := f.Lacks(g, "n"); (len(got) == 0) != (want == "") {
+				t.Errorf("the lacks are %v, but the reason is %q", got, want)
+			}
 			if got := f.Explain(g); want != "" && (got.Error() != want || !got.MatchesMessage(want)) {
 				t.Errorf("the reason is %q, want %q", got, want)
 			}

@@ -41,6 +41,7 @@ type Group struct {
 	socket      bool // needs the socket that shows all nodes
 	reads       bool // must get the socket that only reads
 	plugins     []plugin
+	expressions []string // the text of all constraints
 	constraints constraint.Set
 	own         constraint.Set // constraints that cannot be cached by class, such as node.id
 	platforms   []*swarmv1.Platform
@@ -73,7 +74,8 @@ func NewGroup(t *swarmv1.Task, networks []string, strategy Strategy) *Group {
 	g.reads = skeplabel.WantsReadSocket(spec)
 	g.socket = skeplabel.WantsClusterSocket(spec) // not constraint.OfTask, so that the task can show the reason
 	// Invalid constraints match no node, so the user sees the problem in the task's status.
-	all, _ := constraint.Parse(spec.GetPlacement().GetConstraints())
+	g.expressions = spec.GetPlacement().GetConstraints()
+	all, _ := constraint.Parse(g.expressions)
 	g.constraints, g.own = all.Split()
 	for _, p := range spec.GetPlacement().GetPreferences() {
 		if key := p.GetSpread().GetSpreadDescriptor(); constraint.Label(key) != nil {

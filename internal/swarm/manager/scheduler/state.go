@@ -270,13 +270,7 @@ func (cs *clusterState) enqueue(t *swarmv1.Task) {
 		at.group.tasks[at.index] = t
 		return
 	}
-	key := groupKey{specKey: specKeyOf(t), node: t.GetNodeId()}
-	if volumes.HasSite(t) || cs.keepsMachine(t) || (len(cs.pausedEngines) > 0 && volumes.UsesMachine(t)) {
-		key.task = t.GetId()
-	}
-	if predecessorOf(t) != "" && competes(t) {
-		key.successor = t.GetId()
-	}
+	key := cs.keyOf(t)
 	g := cs.groups[key]
 	if g == nil {
 		g = &group{key: key, retry: backoff.Backoff{Min: minRetryDelay, Max: maxRetryDelay}}
@@ -286,6 +280,17 @@ func (cs *clusterState) enqueue(t *swarmv1.Task) {
 	cs.positions[t.GetId()] = position{g, len(g.tasks)}
 	g.tasks = append(g.tasks, t)
 	g.waiting++
+}
+
+func (cs *clusterState) keyOf(t *swarmv1.Task) groupKey {
+	key := groupKey{specKey: specKeyOf(t), node: t.GetNodeId()}
+	if volumes.HasSite(t) || cs.keepsMachine(t) || (len(cs.pausedEngines) > 0 && volumes.UsesMachine(t)) {
+		key.task = t.GetId()
+	}
+	if predecessorOf(t) != "" && competes(t) {
+		key.successor = t.GetId()
+	}
+	return key
 }
 
 func (cs *clusterState) dequeue(id string) {

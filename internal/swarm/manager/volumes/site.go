@@ -65,7 +65,11 @@ func (s *Site) Excludes(nodeID string) *localvolume.Record {
 
 // SiteOf returns the site of a task that waits for a node.
 func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site {
-	service := v.Services.Get(t.GetServiceId())
+	return SiteFor(v, settings, v.Services.Get(t.GetServiceId()), t)
+}
+
+// SiteFor is SiteOf for a version of the task's service that need not be stored.
+func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Service, t *swarmv1.Task) Site {
 	for _, job := range v.Services.OneOffsOf(nameOf(service)) {
 		if skeplabel.OneOffDataOf(job.GetSpec().GetAnnotations()) == skeplabel.DataExclusive {
 			return Site{Wait: extension.VolumeBusyMessage(nameOf(job) + ", a command of skep run, has ended")}
