@@ -17,7 +17,7 @@ import (
 	"github.com/skep/skep/internal/deploy/build"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
-	"github.com/skep/skep/internal/docker/dockerhost"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -34,7 +34,7 @@ func deploymentAt(t *testing.T, handler http.HandlerFunc) *Deployment {
 		t.Fatal(err)
 	}
 	return &Deployment{
-		api: api, raw: dockerhost.RawClient(api), Plan: &plan.Plan{}, cfg: Config{Progress: io.Discard},
+		api: skepclient.New(api), Plan: &plan.Plan{}, cfg: Config{Progress: io.Discard},
 		stack: &stack.Stack{Name: "shop"}, state: &plan.State{Target: stack.Target{Skep: true}},
 	}
 }

@@ -1,17 +1,12 @@
 package deploy
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"reflect"
 	"slices"
-	"strconv"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -21,7 +16,7 @@ import (
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/docker/registryauth"
-	"github.com/skep/skep/internal/swarm/model/history"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -60,8 +55,7 @@ func (d *Deployment) remove(ctx context.Context, s *step) (progress.Change, erro
 	if s.Old != nil {
 		ref = s.Old.ID
 	}
-	route := "/v" + d.api.ClientVersion() + "/services/" + url.PathEscape(ref) + "?" + history.KeepRunParameter + "=1"
-	if err := d.send(ctx, http.MethodDelete, route, http.NoBody, nil); err != nil && !errdefs.IsNotFound(err) {
+	if err := d.api.RemoveServiceKeepingRun(ctx, ref); err != nil && !errdefs.IsNotFound(err) {
 		return 0, asRunInProgress(err)
 	}
 	d.printf("%s: removed", s.Name)
@@ -186,7 +180,7 @@ type serviceUpdate struct {
 
 func (d *Deployment) createService(ctx context.Context, spec swarm.ServiceSpec, login string) (warnings []string, _ error) {
 	if d.Plan.Restores != 0 {
-		return d.postService(ctx, "/services/create", url.Values{}, &serviceUpdate{spec: spec, login: login, restores: d.Plan.Restores})
+		return d.api.ChangeService(ctx, &skepclient.ServiceChange{Spec: spec, Login: login, ImageOfDeploy: d.Plan.Restores})
 	}
 	made, err := d.api.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec, EncodedRegistryAuth: login})
 	return made.Warnings, err
@@ -196,34 +190,13 @@ func (d *Deployment) updateService(
 	ctx context.Context, id string, version swarm.Version, u *serviceUpdate,
 ) (warnings []string, _ error) {
 	if u.restores != 0 || stack.IsJob(u.spec) {
-		query := url.Values{"version": {version.String()}, "rollback": {u.rollback}, history.KeepRunParameter: {"1"}}
-		warnings, err := d.postService(ctx, "/services/"+id+"/update", query, u)
+		warnings, err := d.api.ChangeService(ctx, &skepclient.ServiceChange{
+			ID: id, Version: version, Spec: u.spec, Login: u.login, Rollback: u.rollback, ImageOfDeploy: u.restores, KeepRun: true,
+		})
 		return warnings, asRunInProgress(err)
 	}
 	options := client.ServiceUpdateOptions{Version: version, Spec: u.spec, EncodedRegistryAuth: u.login, Rollback: u.rollback}
 	answer, err := d.api.ServiceUpdate(ctx, id, options)
-	return answer.Warnings, err
-}
-
-// postService sends a spec to one of Docker's routes with skep's parameters, which Docker's client cannot add.
-func (d *Deployment) postService(
-	ctx context.Context, route string, query url.Values, u *serviceUpdate,
-) (warnings []string, _ error) {
-	body, err := json.Marshal(u.spec)
-	if err != nil {
-		return nil, err
-	}
-	if u.restores != 0 {
-		query.Set(history.ImageParameter, strconv.Itoa(u.restores))
-	}
-	address := "http://skep/v" + d.api.ClientVersion() + route + "?" + query.Encode()
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	request.Header.Set("X-Registry-Auth", u.login)
-	var answer struct{ Warnings []string }
-	err = d.ask(request, &answer)
 	return answer.Warnings, err
 }
 

@@ -1,14 +1,10 @@
 package deploy
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"os"
 	"path"
 	"slices"
@@ -22,11 +18,11 @@ import (
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-func (d *Deployment) readVolumes(ctx context.Context, s *plan.State) error {
+func (d *Deployment) readVolumes(ctx context.Context, s *plan.State) (err error) {
 	if !s.Skep {
 		return nil
 	}
-	if err := d.send(ctx, http.MethodGet, volumestatus.Path, http.NoBody, &s.Data); err != nil {
+	if s.Data, err = d.api.Volumes(ctx, false); err != nil {
 		return err
 	}
 	s.Volumes = map[string]plan.Volume{}
@@ -98,9 +94,7 @@ func (d *Deployment) askNodes(
 		return nil, nil
 	}
 	slices.Sort(paths)
-	body, _ := json.Marshal(slices.Compact(paths)) // it has only strings
-	err = d.send(ctx, http.MethodPost, volumestatus.FindPath, bytes.NewReader(body), &answers)
-	return answers, err
+	return d.api.FindPaths(ctx, slices.Compact(paths))
 }
 
 // provideData sends the project's files to their volumes, and records the homes that the plan has chosen for directories.
@@ -110,18 +104,14 @@ func (d *Deployment) provideData(ctx context.Context) error {
 	volumes := slices.Clone(d.Plan.Volumes)
 	slices.SortStableFunc(volumes, func(a, b plan.Volume) int { return strings.Compare(b.Path, a.Path) })
 	for _, v := range volumes {
-		route := volumestatus.Path + "/" + url.PathEscape(v.Name)
-		query := "?" + url.Values{"stack": {d.stack.Name}, "node": {v.ChosenID}}.Encode()
 		var err error
 		isChanged := func(s *plan.Service) bool { return s.Action != plan.Keep && slices.Contains(v.Services, s.Name) }
 		switch {
 		case v.Down && v.ChosenID == "" && !slices.ContainsFunc(d.Plan.Services, isChanged): // it has the files already
 		case v.Upload != nil && v.Upload.IsNeeded:
-			err = d.upload(ctx, v, route+volumestatus.FilesSuffix+query)
+			err = d.upload(ctx, v)
 		case v.ChosenID != "":
-			err = d.withTimeout(ctx, func(ctx context.Context) error {
-				return d.send(ctx, http.MethodPost, route+"/use"+query, http.NoBody, new(volumestatus.UseResponse))
-			})
+			_, err = d.api.UseVolume(ctx, v.Name, v.ChosenID, d.stack.Name)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", v.Title(), err)
@@ -131,7 +121,7 @@ func (d *Deployment) provideData(ctx context.Context) error {
 }
 
 // upload has no time limit of its own: the manager ends a transfer that stalls.
-func (d *Deployment) upload(ctx context.Context, v plan.Volume, route string) error {
+func (d *Deployment) upload(ctx context.Context, v plan.Volume) error {
 	if v.Upload.Count > 0 && (v.Upload.IsNew || v.Upload.Supplied != "") {
 		d.printf("Sending %s", v.Path)
 	}
@@ -142,8 +132,7 @@ func (d *Deployment) upload(ctx context.Context, v plan.Volume, route string) er
 		writer.CloseWithError(err)
 		return err
 	})
-	var answer volumestatus.FilesResponse
-	err := d.send(ctx, http.MethodPut, route, reader, &answer)
+	answer, err := d.api.SendFiles(ctx, v.Name, v.ChosenID, d.stack.Name, reader)
 	reader.CloseWithError(io.ErrClosedPipe)
 	if cause := packing.Wait(); cause != nil && !errors.Is(cause, io.ErrClosedPipe) {
 		return cause

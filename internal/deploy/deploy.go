@@ -7,15 +7,11 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"time"
 
-	"github.com/containerd/errdefs/pkg/errhttp"
 	"github.com/moby/moby/client"
 	"golang.org/x/mod/semver"
 
@@ -24,7 +20,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/docker/apiversion"
-	"github.com/skep/skep/internal/docker/dockerhost"
+	"github.com/skep/skep/internal/skepclient"
 )
 
 const (
@@ -32,7 +28,6 @@ const (
 	requestTimeout = 3 * time.Minute
 	// maxRequests is the number of requests that are sent at a time.
 	maxRequests = 8
-	maxResponse = 64 << 20 // bytes
 	// holderSilence is how long the nodes with a build may be silent before it is made again. Until a manager has
 	// given up on a node, it does not look for copies on the others.
 	holderSilence = 15 * time.Second
@@ -40,7 +35,7 @@ const (
 
 // Config says where and how to deploy.
 type Config struct {
-	API *client.Client
+	API *skepclient.Client
 	// Login returns the value of X-Registry-Auth for an image, or "". It may be nil.
 	Login func(ctx context.Context, image string) (string, error)
 	// Build builds an image with the engine behind API.
@@ -67,8 +62,7 @@ type Deployment struct {
 	hasWaited bool // for another deploy, since Plan was made
 
 	cfg     Config
-	api     *client.Client
-	raw     *http.Client
+	api     *skepclient.Client
 	project *composefile.Project // nil for a rollback
 	stack   *stack.Stack
 	state   *plan.State
@@ -77,7 +71,7 @@ type Deployment struct {
 
 // Prepare plans the deployment of a project, and changes nothing. Its error names all that would be refused.
 func Prepare(ctx context.Context, cfg Config, project *composefile.Project) (*Deployment, error) {
-	d := &Deployment{cfg: cfg, api: cfg.API, raw: dockerhost.RawClient(cfg.API), silence: holderSilence}
+	d := &Deployment{cfg: cfg, api: cfg.API, silence: holderSilence}
 	target, err := d.readTarget(ctx)
 	if err != nil {
 		return nil, err
@@ -134,47 +128,6 @@ func (d *Deployment) login(ctx context.Context, image string) (string, error) {
 	}
 	return d.cfg.Login(ctx, image)
 }
-
-// send is like ask, and makes the request.
-func (d *Deployment) send(ctx context.Context, method, route string, body io.Reader, into any) error {
-	request, err := http.NewRequestWithContext(ctx, method, "http://skep"+route, body)
-	if err != nil {
-		return err
-	}
-	return d.ask(request, into)
-}
-
-// ask sends a request that skep adds to Docker's API, and decodes the response unless into is nil.
-func (d *Deployment) ask(request *http.Request, into any) error {
-	if request.Method == http.MethodPost {
-		request.Header.Set("Content-Type", "application/json")
-	}
-	response, err := d.raw.Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	decoder := json.NewDecoder(io.LimitReader(response.Body, maxResponse))
-	if response.StatusCode == http.StatusOK || response.StatusCode == http.StatusCreated {
-		if into == nil {
-			return nil
-		}
-		return decoder.Decode(into)
-	}
-	var refusal struct{ Message string }
-	_ = decoder.Decode(&refusal) // without it, the status remains
-	text := cmp.Or(refusal.Message, request.URL.Path+": "+response.Status)
-	return &statusError{kind: errhttp.ToNative(response.StatusCode), text: text}
-}
-
-// statusError is a manager's refusal, with the kind of its HTTP status.
-type statusError struct {
-	kind error
-	text string
-}
-
-func (e *statusError) Error() string { return e.text }
-func (e *statusError) Unwrap() error { return e.kind }
 
 func (d *Deployment) printf(format string, args ...any) {
 	fmt.Fprintln(d.cfg.Progress, plan.Printable(fmt.Sprintf(format, args...)))

@@ -1,22 +1,18 @@
 package deploy
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
-	"github.com/skep/skep/internal/docker/dockerhost"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/history"
 )
@@ -26,21 +22,14 @@ var ErrNoHistory = errors.New("this swarm keeps no history of deploys: that need
 	"managers. To undo the last update of one service, run docker service rollback SERVICE")
 
 // History returns the last deploys of a stack.
-func History(ctx context.Context, api *client.Client, stack string) (history.History, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	d := &Deployment{api: api, raw: dockerhost.RawClient(api)}
-	return d.fetchHistory(ctx, stack)
-}
-
-func (d *Deployment) fetchHistory(ctx context.Context, name string) (h history.History, err error) {
-	err = d.send(ctx, http.MethodGet, history.Path(name), http.NoBody, &h)
-	if errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) {
+func History(ctx context.Context, api *skepclient.Client, name string) (history.History, error) {
+	h, err := api.History(ctx, name)
+	if errdefs.IsNotImplemented(err) {
 		return h, ErrNoHistory
 	}
 	// An older manager leaves the routes that it does not know to admins.
-	var user *access.User
-	if errdefs.IsPermissionDenied(err) && d.send(ctx, http.MethodGet, access.SelfPath, http.NoBody, &user) == nil {
+	if errdefs.IsPermissionDenied(err) {
+		user, _ := api.Self(ctx) // without a user, the refusal stands
 		if user != nil && user.Role.Includes(access.Viewer) && user.Sees(map[string]string{stack.Label: name}) {
 			return h, ErrNoHistory
 		}
@@ -53,7 +42,7 @@ func (d *Deployment) readHistory(ctx context.Context, s *plan.State) error {
 	if !s.Skep {
 		return nil
 	}
-	h, err := d.fetchHistory(ctx, d.stack.Name)
+	h, err := History(ctx, d.api, d.stack.Name)
 	if err == nil {
 		s.History = &h
 	}
@@ -79,25 +68,20 @@ func (d *Deployment) isRecorded() bool {
 // begin adds the deployment to the history, and returns the function that records its outcome. A failure of either is
 // no reason to keep a release from its users.
 func (d *Deployment) begin(ctx context.Context) (end func(history.Outcome)) {
-	record := func(route string, body any) (entry history.Deploy, ok bool) {
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-		defer cancel()
-		text, _ := json.Marshal(body) // it has only strings and numbers
-		err := d.send(ctx, http.MethodPost, route, bytes.NewReader(text), &entry)
+	if !d.isRecorded() {
+		return func(history.Outcome) {}
+	}
+	warn := func(err error) {
 		// A first deploy that is undone removes the stack, and so its history.
 		if err != nil && !errdefs.IsNotFound(err) {
 			d.printf("Warning: this deploy is not recorded, so skep rollback cannot return to it: %v", err)
 		}
-		return entry, err == nil
 	}
-	if !d.isRecorded() {
-		return func(history.Outcome) {}
-	}
-	route := history.Path(d.stack.Name)
-	entry, hasBegun := record(route, history.Deploy{Restores: d.Plan.Restores, Changes: changesOf(d.Plan)})
+	entry, err := d.api.BeginDeploy(ctx, d.stack.Name, history.Deploy{Restores: d.Plan.Restores, Changes: changesOf(d.Plan)})
+	warn(err)
 	return func(outcome history.Outcome) {
-		if hasBegun && ctx.Err() == nil {
-			record(fmt.Sprint(route, "/", entry.Number), history.End{Outcome: outcome, Services: orderOf(d.Plan)})
+		if err == nil && ctx.Err() == nil {
+			warn(d.api.EndDeploy(ctx, d.stack.Name, entry.Number, history.End{Outcome: outcome, Services: orderOf(d.Plan)}))
 		}
 	}
 }
@@ -149,7 +133,7 @@ func orderOf(p *plan.Plan) map[string][]string {
 // PrepareRollback is like Prepare, and plans the return of a stack to one of its deploys. The number 0 stands for
 // [history.History.Previous]. It uses neither cfg.Build nor cfg.Prune.
 func PrepareRollback(ctx context.Context, cfg Config, name string, number int) (*Deployment, error) {
-	d := &Deployment{cfg: cfg, api: cfg.API, raw: dockerhost.RawClient(cfg.API), stack: &stack.Stack{Name: name}}
+	d := &Deployment{cfg: cfg, api: cfg.API, stack: &stack.Stack{Name: name}}
 	h, err := History(ctx, cfg.API, name)
 	if err != nil {
 		return nil, err
@@ -168,11 +152,11 @@ func PrepareRollback(ctx context.Context, cfg Config, name string, number int) (
 		return nil, err
 	}
 	d.state = &plan.State{Target: target, History: &h}
-	var release history.Release
-	readRelease := func(ctx context.Context, _ *plan.State) error {
-		return d.send(ctx, http.MethodGet, fmt.Sprint(history.Path(name), "/", number), http.NoBody, &release)
+	release, err := d.api.Release(ctx, name, number)
+	if err != nil {
+		return nil, err
 	}
-	if err := d.read(ctx, readRelease, d.readUser, d.readServices, d.readVolumes); err != nil {
+	if err := d.read(ctx, d.readUser, d.readServices, d.readVolumes); err != nil {
 		return nil, err
 	}
 	if err := d.read(ctx, d.readTasks, d.readNetworks, d.readContents); err != nil {

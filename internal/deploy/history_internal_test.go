@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/history"
 )
@@ -34,7 +35,7 @@ func TestHistory_tellsAnOlderSwarmFromAForeignStack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := History(t.Context(), api, c.stack); err == nil || errors.Is(err, ErrNoHistory) != c.isOld {
+		if _, err := History(t.Context(), skepclient.New(api), c.stack); err == nil || errors.Is(err, ErrNoHistory) != c.isOld {
 			t.Errorf("%+v: got %v", c, err)
 		}
 	}

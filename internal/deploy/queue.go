@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"reflect"
 	"sync"
 	"time"
@@ -32,21 +31,21 @@ func (d *Deployment) inTurn(ctx context.Context, do func(context.Context) error)
 	if !d.state.Skep {
 		return do(ctx)
 	}
-	var ticket history.Ticket
-	route := history.QueuePath(d.stack.Name)
-	err := d.sendWithin(ctx, requestTimeout, http.MethodPost, route, &ticket)
+	name := d.stack.Name
+	ticket, err := d.api.JoinQueue(ctx, name)
 	// An older manager leaves the routes that it does not know to admins.
-	if errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err) {
+	if errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err) {
 		return do(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("join the queue of deploys: %w", err)
 	}
-	route += "/" + ticket.ID
 	defer func() {
-		_ = d.sendWithin(context.WithoutCancel(ctx), ticketTimeout, http.MethodDelete, route, nil) // or else it expires
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ticketTimeout)
+		defer cancel()
+		_ = d.api.LeaveQueue(ctx, name, ticket.ID) // or else it expires
 	}()
-	if err := d.withTimeout(ctx, func(ctx context.Context) error { return d.awaitTurn(ctx, route) }); err != nil {
+	if err := d.withTimeout(ctx, func(ctx context.Context) error { return d.awaitTurn(ctx, ticket.ID) }); err != nil {
 		return fmt.Errorf("%w; the stack was not changed", err)
 	}
 
@@ -56,7 +55,7 @@ func (d *Deployment) inTurn(ctx context.Context, do func(context.Context) error)
 	defer cancel(nil)
 	renewal.Go(func() {
 		for backoff.Sleep(ctx, renewInterval) == nil {
-			if err := d.sendWithin(ctx, ticketTimeout, http.MethodPut, route, nil); errdefs.IsNotFound(err) {
+			if _, err := d.renew(ctx, name, ticket.ID); errdefs.IsNotFound(err) {
 				cancel(err)
 			}
 		}
@@ -68,11 +67,10 @@ func (d *Deployment) inTurn(ctx context.Context, do func(context.Context) error)
 	return err
 }
 
-// awaitTurn renews the ticket at a route until no other is ahead of it.
-func (d *Deployment) awaitTurn(ctx context.Context, route string) error {
+// awaitTurn renews a ticket until no other is ahead of it.
+func (d *Deployment) awaitTurn(ctx context.Context, ticket string) error {
 	for shown := ""; ; {
-		var ahead []history.Ticket
-		err := d.sendWithin(ctx, ticketTimeout, http.MethodPut, route, &ahead)
+		ahead, err := d.renew(ctx, d.stack.Name, ticket)
 		awaited := shown
 		switch {
 		case errdefs.IsNotFound(err), errdefs.IsPermissionDenied(err), err == nil && len(ahead) == 0:
@@ -92,11 +90,10 @@ func (d *Deployment) awaitTurn(ctx context.Context, route string) error {
 	}
 }
 
-// sendWithin is like send, for a request with a timeout and without a body.
-func (d *Deployment) sendWithin(ctx context.Context, timeout time.Duration, method, route string, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+func (d *Deployment) renew(ctx context.Context, stack, ticket string) (ahead []history.Ticket, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, ticketTimeout)
 	defer cancel()
-	return d.send(ctx, method, route, http.NoBody, into)
+	return d.api.RenewTicket(ctx, stack, ticket)
 }
 
 // refreshPlan plans again if the stack or its history has changed since the plan was made. It does not always do that,

@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/history"
 )
 
@@ -79,7 +80,7 @@ func TestRun_stopsWhenTheUserIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	web := &step{Service: &plan.Service{Name: "web"}}
-	r := &rollout{Deployment: &Deployment{api: api, stack: &stack.Stack{Name: "shop"}}, steps: []*step{web}}
+	r := &rollout{Deployment: &Deployment{api: skepclient.New(api), stack: &stack.Stack{Name: "shop"}}, steps: []*step{web}}
 	if err := r.run(t.Context()); !errdefs.IsPermissionDenied(err) || requests != 1 {
 		t.Errorf("got %v after %d requests, want the refusal of the first", err, requests)
 	}
@@ -96,7 +97,7 @@ func TestRun_succeedsAtTheTimeoutIfOnlyOldTasksAreLeft(t *testing.T) {
 	}
 	for other, succeeds := range map[progress.State]bool{progress.Done: true, progress.Ready: false} {
 		var out strings.Builder
-		d := &Deployment{api: api, stack: &stack.Stack{Name: "shop"}, cfg: Config{Progress: &out}}
+		d := &Deployment{api: skepclient.New(api), stack: &stack.Stack{Name: "shop"}, cfg: Config{Progress: &out}}
 		r := &rollout{Deployment: d, steps: []*step{
 			{Service: &plan.Service{Name: "web"}, status: progress.Status{State: progress.Ready, Stopping: 2}},
 			{Service: &plan.Service{Name: "db"}, status: progress.Status{State: other}},
@@ -116,7 +117,7 @@ func TestRollbackError_doesNotCallATimeoutAFailure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &Deployment{api: api, stack: &stack.Stack{Name: "shop"}, cfg: Config{Progress: io.Discard}} // its timeout is 0
+	d := &Deployment{api: skepclient.New(api), stack: &stack.Stack{Name: "shop"}, cfg: Config{Progress: io.Discard}} // its timeout is 0
 	r := &rollout{Deployment: d, steps: []*step{{Service: &plan.Service{Name: "web"}}}}
 	got := rollbackError(d.withTimeout(t.Context(), r.run)).Error()
 	if want := "the rollback is not complete yet: timed out after 0s"; !strings.HasPrefix(got, want) {

@@ -5,10 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -23,7 +20,6 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/backoff"
-	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 )
 
@@ -55,11 +51,11 @@ func (d *Deployment) readSELinux(ctx context.Context, s *plan.State) error {
 	return err
 }
 
-func (d *Deployment) readUser(ctx context.Context, s *plan.State) error {
-	if !s.Skep {
-		return nil
+func (d *Deployment) readUser(ctx context.Context, s *plan.State) (err error) {
+	if s.Skep {
+		s.User, err = d.api.Self(ctx)
 	}
-	return d.send(ctx, http.MethodGet, access.SelfPath, http.NoBody, &s.User)
+	return err
 }
 
 func (d *Deployment) readTasks(ctx context.Context, s *plan.State) error {
@@ -149,13 +145,7 @@ func (d *Deployment) secretHasData(ctx context.Context, t stack.Target, secret p
 		salt, _, _ := strings.Cut(secret.Labels[digestLabel], ":")
 		return secret.Labels[digestLabel] == digest(salt, data), nil
 	}
-	body, err := json.Marshal(swarm.SecretSpec{Data: data})
-	if err != nil {
-		return false, err
-	}
-	var answer struct{ Same bool }
-	err = d.send(ctx, http.MethodPost, "/secrets/"+url.PathEscape(secret.ID)+"/compare", bytes.NewReader(body), &answer)
-	return answer.Same, err
+	return d.api.SecretHasData(ctx, secret.ID, data)
 }
 
 // readImages looks up the images that the plan needs and the state lacks.
@@ -236,25 +226,11 @@ func (d *Deployment) hasImage(ctx context.Context, name string) (bool, error) {
 func (d *Deployment) checkImage(
 	ctx context.Context, name string, users []swarm.Service, onlyLocal bool,
 ) (check serviceimage.Check, err error) {
-	query := url.Values{"name": {name}}
-	if onlyLocal {
-		query.Set("local", "1")
-	}
-	for _, s := range users {
-		query.Add("service", s.ID)
-	}
-	address := "http://skep" + serviceimage.CheckPath + "?" + query.Encode()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
-	if err != nil {
-		return check, err
-	}
 	login, err := d.login(ctx, name)
 	if err != nil {
 		return check, err
 	}
-	request.Header.Set("X-Registry-Auth", login)
-	err = d.ask(request, &check)
-	return check, err
+	return d.api.CheckImage(ctx, name, login, users, onlyLocal)
 }
 
 // checkImageOfDocker does what checkImage does with Docker's own API, where a spec has the digest in its name.

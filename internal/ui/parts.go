@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/ui/actions"
 	"github.com/skep/skep/internal/ui/checkup"
 	"github.com/skep/skep/internal/ui/content"
@@ -20,14 +19,14 @@ import (
 // is done. Links begin with root.
 func assemble(config Config, root string) (http.Handler, []func(context.Context) error) {
 	feed := model.New(config.API, config.Logger)
-	sampler, doctor := usage.New(feed, config.API), checkup.New(feed, dockerhost.RawClient(config.API))
+	sampler, doctor := usage.New(feed, config.API), checkup.New(feed, config.API)
 	layout := pages.Layout(feed, root)
 	mux := http.NewServeMux()
 	mux.Handle("/actions/", actions.New(feed, config.API, config.ReadOnly, root, layout))
-	follow := streams.New(feed, config.API, root, layout)
+	follow := streams.New(feed, config.API.Client, root, layout)
 	mux.Handle("/logs/", follow)
 	mux.Handle("/terminal/", follow)
-	contents := content.New(feed, config.API, config.ReadOnly, root, layout)
+	contents := content.New(feed, config.API.Client, config.ReadOnly, root, layout)
 	mux.Handle("/secrets/{ref}", contents)
 	mux.Handle("/configs/{ref}", contents)
 	deployer := deployments.New(config.API)

@@ -18,6 +18,8 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/skepclient"
 )
 
 // session is a browser that is admitted to a page. The Docker API behind it has one running container.
@@ -41,7 +43,7 @@ func newSession(t *testing.T, readOnly bool) *session {
 	}
 	t.Cleanup(func() { _ = api.Close() })
 	logger := slog.New(slog.DiscardHandler)
-	server, err := Listen(Config{API: api, Address: "127.0.0.1:0", ReadOnly: readOnly, Logger: logger})
+	server, err := Listen(Config{API: skepclient.New(api), Address: "127.0.0.1:0", ReadOnly: readOnly, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,15 +16,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/moby/moby/client"
-
 	"github.com/skep/skep/internal/lib/textfile"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/ui/guard"
 )
 
 // Config configures a Server.
 type Config struct {
-	API *client.Client
+	API *skepclient.Client
 	// Address is where to listen. One that other machines can reach needs a certificate and a password.
 	Address           string
 	CertFile, KeyFile string // "" for HTTP without TLS

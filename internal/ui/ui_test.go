@@ -14,6 +14,7 @@ import (
 
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/testing/certtest"
 	"github.com/skep/skep/internal/testing/leaktest"
 )
@@ -21,14 +22,14 @@ import (
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // away returns a client of an API that does not exist.
-func away(t *testing.T) *client.Client {
+func away(t *testing.T) *skepclient.Client {
 	t.Helper()
 	api, err := client.New(client.WithHost("unix://" + filepath.Join(t.TempDir(), "gone.sock")))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = api.Close() })
-	return api
+	return skepclient.New(api)
 }
 
 func TestRun_servesWhileTheClusterIsAway(t *testing.T) {

@@ -11,10 +11,10 @@ import (
 	"os"
 	"strings"
 
-	"github.com/moby/moby/client"
 	"github.com/spf13/pflag"
 
 	"github.com/skep/skep/internal/docker/dockerhost"
+	"github.com/skep/skep/internal/skepclient"
 )
 
 // APIFlags name the Docker API that a command connects to.
@@ -43,7 +43,7 @@ func (f *APIFlags) Find(getenv func(string) string) (*dockerhost.Endpoint, error
 // ExtensionClient sends the requests that skep adds to Docker's API.
 type ExtensionClient struct {
 	Endpoint *dockerhost.Endpoint
-	Docker   *client.Client
+	Docker   *skepclient.Client
 	HTTP     *http.Client
 }
 
@@ -63,11 +63,11 @@ func (f *APIFlags) Extensions() (*ExtensionClient, error) {
 }
 
 func NewExtensionClient(endpoint *dockerhost.Endpoint) (*ExtensionClient, error) {
-	api, err := endpoint.Connect()
+	api, err := skepclient.Connect(endpoint)
 	if err != nil {
 		return nil, err
 	}
-	return &ExtensionClient{endpoint, api, dockerhost.RawClient(api)}, nil
+	return &ExtensionClient{endpoint, api, dockerhost.RawClient(api.Client)}, nil
 }
 
 // Send sends a request without a body, on a connection of its own.

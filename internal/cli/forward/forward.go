@@ -7,8 +7,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -18,8 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawstream"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
@@ -32,7 +30,7 @@ const (
 
 // Target is a port of a service. It names the service, so that it outlasts a removal and a new deploy.
 type Target struct {
-	API     *client.Client
+	API     *skepclient.Client
 	Service string
 	Port    uint16
 }
@@ -40,11 +38,9 @@ type Target struct {
 // Check returns an error if the service has no ready task, or the user may not connect to it. It opens no connection
 // to the port.
 func (t Target) Check(ctx context.Context) error {
-	conn, _, err := t.connect(ctx, http.Header{})
-	if err != nil {
-		return err
-	}
-	return conn.Close()
+	return t.tryTasks(ctx, func(ctx context.Context, container string) error {
+		return t.API.CheckForward(ctx, container, t.Port)
+	})
 }
 
 // Serve forwards the connections of a listener until ctx is done, and closes it. It passes the errors of single
@@ -67,7 +63,12 @@ func (t Target) Serve(ctx context.Context, listener net.Listener, report func(er
 		}
 		connections.Go(func() error {
 			defer local.Close()
-			remote, received, err := t.connect(ctx, http.Header{"Connection": {"Upgrade"}, "Upgrade": {"tcp"}})
+			var remote net.Conn
+			var received *bufio.Reader
+			err := t.tryTasks(ctx, func(ctx context.Context, container string) (err error) {
+				remote, received, err = t.API.Forward(ctx, container, t.Port)
+				return err
+			})
 			if err == nil {
 				defer remote.Close()
 				rawstream.Splice(ctx, local, local, remote, received)
@@ -79,26 +80,28 @@ func (t Target) Serve(ctx context.Context, listener net.Listener, report func(er
 	}
 }
 
-// connect sends the request to the ready tasks in turn, until one accepts it. The reader has what the connection
-// has received behind the response.
-func (t Target) connect(ctx context.Context, header http.Header) (net.Conn, *bufio.Reader, error) {
+// tryTasks calls try with the container of each ready task in turn, until it succeeds.
+func (t Target) tryTasks(ctx context.Context, try func(ctx context.Context, container string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	tasks, err := t.API.TaskList(ctx, client.TaskListOptions{
 		Filters: client.Filters{}.Add("service", t.Service).Add("desired-state", "running"),
 	})
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
 	var first error
 	for _, task := range candidates(tasks.Items) {
-		conn, received, err := t.request(ctx, task.Status.ContainerStatus.ContainerID, header)
-		if err == nil {
-			return conn, received, nil
+		err := try(ctx, task.Status.ContainerStatus.ContainerID)
+		switch {
+		case err == nil:
+			return nil
+		case errdefs.IsNotImplemented(err):
+			err = fmt.Errorf("%w; skep forward needs skep 0.3.0 or later on the manager and on the task's node", err)
 		}
 		first = cmp.Or(first, err)
 	}
-	return nil, nil, cmp.Or(first, fmt.Errorf("%s has no ready task: see docker service ps --no-trunc %[1]s", t.Service))
+	return cmp.Or(first, fmt.Errorf("%s has no ready task: see docker service ps --no-trunc %[1]s", t.Service))
 }
 
 // candidates returns the running tasks in a fixed order, so that a client's connections reach the same one. Tasks that
@@ -117,39 +120,4 @@ func candidates(tasks []swarm.Task) []swarm.Task {
 		return cmp.Or(rank(a)-rank(b), a.Slot-b.Slot, a.CreatedAt.Compare(b.CreatedAt))
 	})
 	return tasks
-}
-
-func (t Target) request(ctx context.Context, container string, header http.Header) (net.Conn, *bufio.Reader, error) {
-	address := fmt.Sprintf("http://skep/containers/%s/forward?port=%d", url.PathEscape(container), t.Port)
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, address, http.NoBody)
-	if err != nil {
-		return nil, nil, err
-	}
-	r.Header = header
-	conn, err := t.API.Dialer()(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	received := bufio.NewReader(conn)
-	if err := cmp.Or(r.Write(conn), readResponse(received, r)); err != nil {
-		_ = conn.Close() // the error of the request counts
-		return nil, nil, cmp.Or(ctx.Err(), err)
-	}
-	return conn, received, nil
-}
-
-func readResponse(received *bufio.Reader, r *http.Request) error {
-	resp, err := http.ReadResponse(received, r)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusSwitchingProtocols || resp.StatusCode == http.StatusNoContent {
-		return nil
-	}
-	if err = engine.ReadError(resp); errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) {
-		return fmt.Errorf("%w; skep forward needs skep 0.3.0 or later on the manager and on the task's node", err)
-	}
-	return err
 }

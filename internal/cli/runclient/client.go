@@ -2,18 +2,14 @@
 package runclient
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"time"
 
-	"github.com/moby/moby/client"
-
 	"github.com/skep/skep/internal/cli/volumetext"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
 )
 
@@ -28,9 +24,7 @@ var errLost = errors.New("the connection to the command was lost; its output and
 
 // Client runs one-offs.
 type Client struct {
-	Docker *client.Client
-	// Post returns the body of a successful response.
-	Post     func(ctx context.Context, path string, body io.Reader) (io.ReadCloser, error)
+	Docker   *skepclient.Client
 	In       io.Reader
 	Out, Err io.Writer
 }
@@ -52,21 +46,17 @@ func (c *Client) Run(ctx context.Context, service string, r oneoff.Request) (cod
 
 // create creates a one-off, which exists until ctx is canceled. The channel is closed if the connection breaks.
 func (c *Client) create(ctx context.Context, service string, r oneoff.Request) (<-chan oneoff.Event, error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := c.Post(ctx, "/services/"+service+oneoff.RunSuffix, bytes.NewReader(body))
+	lines, err := c.Docker.CreateOneOff(ctx, service, r)
 	if err != nil {
 		return nil, err
 	}
 	events := make(chan oneoff.Event)
 	go func() {
 		defer close(events)
-		defer resp.Close()
-		for decoder := json.NewDecoder(resp); ; {
-			var event oneoff.Event
-			if decoder.Decode(&event) != nil {
+		defer lines.Close()
+		for {
+			event, err := lines.Next()
+			if err != nil {
 				return
 			}
 			select {
@@ -92,11 +82,9 @@ func (c *Client) follow(ctx context.Context, events <-chan oneoff.Event, tty boo
 		return 0, fmt.Errorf("attach to the container: %w", err)
 	}
 	defer s.close()
-	resp, err := c.Post(ctx, "/services/"+event.Name+oneoff.StartSuffix, http.NoBody)
-	if err != nil {
+	if err := c.Docker.StartOneOff(ctx, event.Name); err != nil {
 		return 0, err
 	}
-	defer resp.Close()
 	return c.awaitEnd(ctx, events, s)
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/docker/registrylogin"
+	"github.com/skep/skep/internal/skepclient"
 )
 
 // wouldChange is the exit status of a dry run with changes. Errors have 1.
@@ -167,7 +168,7 @@ func (f *deployFlags) connect(out io.Writer, project *composefile.Project) (*doc
 	f.config.Build = func(ctx context.Context, b *build.Build) error {
 		return b.Run(ctx, endpoint.Flags(), project.Environment, out)
 	}
-	f.config.API, err = endpoint.Connect()
+	f.config.API, err = skepclient.Connect(endpoint)
 	return endpoint, err
 }
 

@@ -1,10 +1,7 @@
 package stackcmd
 
 import (
-	"context"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"strings"
 
@@ -100,13 +97,6 @@ func (f *runFlags) run(cmd *cobra.Command, args []string) (code int, err error) 
 	}
 	c := runclient.Client{
 		Docker: api.Docker, In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(),
-		Post: func(ctx context.Context, path string, body io.Reader) (io.ReadCloser, error) {
-			resp, err := api.Open(ctx, http.MethodPost, path, nil, body)
-			if err != nil {
-				return nil, err
-			}
-			return resp.Body, nil
-		},
 	}
 	f.request.Tty = !f.noTTY && c.HasTerminal()
 	return c.Run(cmd.Context(), service.Spec.Name, f.request)

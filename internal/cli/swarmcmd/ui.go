@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/ui"
 	"github.com/skep/skep/internal/ui/browser"
 )
@@ -81,7 +82,7 @@ func runUI(cmd *cobra.Command, config ui.Config, docker command.APIFlags, open b
 	if err != nil {
 		return err
 	}
-	if config.API, err = endpoint.Connect(); err != nil {
+	if config.API, err = skepclient.Connect(endpoint); err != nil {
 		return err
 	}
 	defer config.API.Close()

@@ -24,11 +24,12 @@ const (
 // folders maps each folder of internal/ to the other folders that it may import. CONTRIBUTING.md has the
 // same as a picture. All may import lib/ and api/.
 var folders = map[string][]string{
-	"cli":         {"daemon", "deploy", "ui", "takeover", "lab", "swarm", "standalone", "multiengine", "docker"},
+	"cli":         {"daemon", "deploy", "ui", "takeover", "lab", "skepclient", "swarm", "standalone", "multiengine", "docker"},
 	"daemon":      {"swarm", "standalone", "multiengine", "docker"},
-	"ui":          {"deploy", "swarm", "multiengine", "docker"},
-	"deploy":      {"swarm", "multiengine", "docker"},
-	"takeover":    {"swarm", "multiengine", "docker"},
+	"ui":          {"deploy", "skepclient", "swarm", "multiengine", "docker"},
+	"deploy":      {"skepclient", "swarm", "multiengine", "docker"},
+	"takeover":    {"skepclient", "swarm", "multiengine", "docker"},
+	"skepclient":  {"swarm", "multiengine", "docker"},
 	"lab":         {"docker"},
 	"swarm":       {"multiengine", "docker"},
 	"standalone":  {"multiengine", "docker"},

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -36,7 +36,7 @@ type Feed interface {
 
 type handler struct {
 	feed     Feed
-	api      *client.Client
+	api      *skepclient.Client
 	readOnly bool
 	root     string
 	layout   Layout
@@ -44,7 +44,7 @@ type handler struct {
 
 // New returns the handler of everything below /actions/. With readOnly it refuses all actions. Links begin
 // with root.
-func New(feed Feed, api *client.Client, readOnly bool, root string, layout Layout) http.Handler {
+func New(feed Feed, api *skepclient.Client, readOnly bool, root string, layout Layout) http.Handler {
 	h := &handler{feed: feed, api: api, readOnly: readOnly, root: root, layout: layout}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /actions/{kind}/{id}/{action}", h.show)

@@ -1,22 +1,16 @@
 package actions
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
-	"net/url"
 	"strings"
 
-	"github.com/containerd/errdefs/pkg/errhttp"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/docker/rawjson"
-	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -59,13 +53,8 @@ func (t *target) edit(ctx context.Context, s editedService, changes edits) ([]st
 		}
 	}
 	spec, _ := service.Get("Spec")
-	query := url.Values{
-		"version": {s.Version.String()}, "registryAuthFrom": {string(swarm.RegistryAuthFromSpec)},
-		serviceimage.KeepParameter: {"1"},
-	}
-	var done swarm.ServiceUpdateResponse
-	err = t.post(ctx, "/v"+t.api.ClientVersion()+"/services/"+s.ID+"/update", query, spec, &done)
-	return done.Warnings, err
+	change := skepclient.ServiceChange{ID: s.ID, Version: s.Version, Spec: json.RawMessage(spec), KeepImage: true}
+	return t.api.ChangeService(ctx, &change)
 }
 
 // setPath sets a member of nested objects, and creates those that are missing.
@@ -87,52 +76,6 @@ func setPath(o *rawjson.Object, path string, value any) error {
 	}
 	return err
 }
-
-// maxAnswer is how much of a response is read, in bytes.
-const maxAnswer = 1 << 20
-
-func (t *target) get(ctx context.Context, path string, result any) error {
-	return t.send(ctx, http.MethodGet, path, nil, nil, result)
-}
-
-func (t *target) post(ctx context.Context, path string, query url.Values, body []byte, result any) error {
-	return t.send(ctx, http.MethodPost, path, query, body, result)
-}
-
-// send sends a request that client.Client cannot, and decodes the response into result unless that is nil.
-func (t *target) send(ctx context.Context, method, path string, query url.Values, body []byte, result any) error {
-	address := url.URL{Scheme: "http", Host: "docker", Path: path, RawQuery: query.Encode()}
-	r, err := http.NewRequestWithContext(ctx, method, address.String(), bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	r.Header.Set("Content-Type", "application/json")
-	resp, err := dockerhost.RawClient(t.api).Transport.RoundTrip(r) // its error has no URL
-	if err != nil {
-		return fmt.Errorf("no answer from the Docker API: %w", err)
-	}
-	defer resp.Body.Close()
-	answer := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer))
-	if resp.StatusCode >= http.StatusMultipleChoices {
-		refusal := &refusalError{Message: resp.Status, status: resp.StatusCode}
-		_ = answer.Decode(refusal) // the status is enough if this fails
-		return refusal
-	}
-	if result == nil {
-		return nil
-	}
-	return answer.Decode(result)
-}
-
-// refusalError is a response of the API with an error status.
-type refusalError struct {
-	Message string
-	status  int
-}
-
-func (e *refusalError) Error() string { return e.Message }
-
-func (e *refusalError) Unwrap() error { return errhttp.ToNative(e.status) }
 
 func isJob(spec *swarm.ServiceSpec) bool {
 	return spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil

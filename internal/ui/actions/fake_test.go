@@ -16,6 +16,7 @@ import (
 
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -96,7 +97,7 @@ func newPage(t *testing.T, view *model.View, objects map[string]any, readOnly bo
 		_, _ = io.WriteString(w, "<title>"+template.HTMLEscapeString(title)+"</title>"+string(content))
 	}
 	feed := fixedFeed{view, map[string]bool{}}
-	return &page{New(feed, api, readOnly, "", layout), docker, feed, "http://example.com/nodes?sort=name"}
+	return &page{New(feed, skepclient.New(api), readOnly, "", layout), docker, feed, "http://example.com/nodes?sort=name"}
 }
 
 func (p *page) get(path string) *httptest.ResponseRecorder {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/url"
 	"slices"
-	"strconv"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -21,8 +20,8 @@ func (t *target) volumeStatus(ctx context.Context) (*volumestatus.Volume, error)
 	if !t.view.TracksVolumes {
 		return nil, errdefs.ErrFailedPrecondition.WithMessage("only managers that run skep daemon can move volumes")
 	}
-	var v volumestatus.Volume
-	return &v, t.get(ctx, volumestatus.Path+"/"+t.id, &v)
+	v, err := t.api.Volume(ctx, t.id)
+	return &v, err
 }
 
 func moveVolume(ctx context.Context, t *target) (*plan, error) {
@@ -75,8 +74,8 @@ func moveVolume(ctx context.Context, t *target) (*plan, error) {
 		if !slices.ContainsFunc(targets, func(o option) bool { return o.Value == node }) {
 			return nil, invalid("that node cannot take %s now; choose another one", v.Name)
 		}
-		query := url.Values{"node": {node}, "replace": {strconv.FormatBool(form.Get("replace") != "")}}
-		return nil, t.post(ctx, volumestatus.Path+"/"+v.Name+"/move", query, nil, nil)
+		_, err := t.api.MoveVolume(ctx, v.Name, node, form.Get("replace") != "")
+		return nil, err
 	}
 	return p, nil
 }
@@ -198,7 +197,7 @@ func cancelMove(ctx context.Context, t *target) (*plan, error) {
 		p.Warn = []string{"A drain or a constraint has caused the move. Undo that too, or it is tried again."}
 	}
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) {
-		return nil, t.post(ctx, volumestatus.Path+"/"+v.Name+"/cancel-move", nil, nil, nil)
+		return nil, t.api.CancelMove(ctx, v.Name)
 	}
 	return p, nil
 }

@@ -9,8 +9,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/moby/moby/client"
-
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -42,7 +41,7 @@ type change struct{ Name, Now, Next string }
 
 // target is the object of an action.
 type target struct {
-	api   *client.Client
+	api   *skepclient.Client
 	feed  Feed
 	view  *model.View
 	id    string

@@ -2,41 +2,32 @@
 package checkup
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
-	"net/http"
 	"sync"
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/ui/model"
 )
 
 const (
-	// reportPath is doctor.ReportPath. That package would bring the whole manager with it.
-	reportPath = "/skep/doctor"
 	// The time between two examinations is timePerNode for each node, and at least minInterval. Each node probes
 	// its paths in each examination, so on average at most one node does that in timePerNode.
 	minInterval = time.Minute
 	timePerNode = 2 * time.Second
 	// wantedTime is how long examinations go on after a call of Status. Open pages call it more often.
 	wantedTime = time.Minute
-	// timeout and maxReport limit one examination.
-	timeout   = time.Minute
-	maxReport = 16 << 20
+	// timeout limits one examination.
+	timeout = time.Minute
 )
 
 // Examiner keeps the last report. It is safe for concurrent use.
 type Examiner struct {
 	feed    model.Feed
-	client  *http.Client
+	client  *skepclient.Client
 	wanted  wake.Signal
 	changed wake.Broadcast
 
@@ -45,14 +36,8 @@ type Examiner struct {
 	last     result
 }
 
-// report is the part of doctor.Report that pages show.
-type report struct {
-	Findings, Notes, Unchecked []finding.Finding
-	Nodes                      []struct{}
-}
-
-// New returns an Examiner of the Docker API that client connects to, whatever the host in a request.
-func New(feed model.Feed, client *http.Client) *Examiner {
+// New returns an Examiner of the Docker API that client connects to.
+func New(feed model.Feed, client *skepclient.Client) *Examiner {
 	return &Examiner{feed: feed, client: client, wanted: wake.New()}
 }
 
@@ -92,7 +77,9 @@ func (e *Examiner) Run(ctx context.Context) error {
 		if !isWanted || !canExamine(e.feed.View()) {
 			continue
 		}
-		r, err := e.examine(ctx)
+		examination, cancel := context.WithTimeout(ctx, timeout)
+		r, err := e.client.Doctor(examination)
+		cancel()
 		view := e.feed.View()
 		e.mu.Lock()
 		e.last = e.last.next(r, err, view, time.Now().Round(0))
@@ -102,34 +89,4 @@ func (e *Examiner) Run(ctx context.Context) error {
 			return nil
 		}
 	}
-}
-
-func (e *Examiner) examine(ctx context.Context) (r report, err error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://docker"+reportPath, http.NoBody)
-	if err != nil {
-		return r, err
-	}
-	resp, err := e.client.Do(request)
-	if err != nil {
-		return r, fmt.Errorf("the manager does not answer: %w", cmp.Or(errors.Unwrap(err), err)) // without the URL
-	}
-	defer resp.Body.Close()
-	body := json.NewDecoder(io.LimitReader(resp.Body, maxReport))
-	if resp.StatusCode == http.StatusNotFound {
-		return r, errors.New("the manager runs a release of skep without skep doctor")
-	}
-	if resp.StatusCode != http.StatusOK {
-		var refusal struct{ Message string }
-		_ = body.Decode(&refusal) // the status is enough
-		return r, fmt.Errorf("the manager refuses: %.500s", cmp.Or(refusal.Message, resp.Status))
-	}
-	if err := body.Decode(&r); err != nil {
-		return r, fmt.Errorf("read the report: %w", err)
-	}
-	if len(r.Nodes) == 0 { // any JSON object would pass as a report without faults
-		return r, errors.New("the report has no nodes")
-	}
-	return r, nil
 }

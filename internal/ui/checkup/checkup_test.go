@@ -13,6 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/model/finding"
@@ -51,7 +54,11 @@ func start(t *testing.T, v *model.View) (*Examiner, *atomic.Int32) {
 		}()
 		return ours, nil
 	}
-	e := New(fixedFeed{v}, &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}})
+	api, err := client.New(client.WithHost("unix:///pipe"), client.WithDialContext(dial))
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := New(fixedFeed{v}, skepclient.New(api))
 	go func() { _ = e.Run(t.Context()) }()
 	return e, &count
 }
@@ -87,7 +94,7 @@ func TestExaminer_asksAtIntervalsOnlyWhileAPageIsOpen(t *testing.T) {
 func TestStatus_leavesOutWhatTheViewKnowsBetter(t *testing.T) {
 	now, then, later := time.Now(), swarmOf(4), swarmOf(4)
 	then.Nodes[1].State, then.Nodes[2].State, later.Nodes[1].State = "down", "down", "down"
-	r := result{}.next(report{Findings: []finding.Finding{
+	r := result{}.next(doctor.Report{Findings: []finding.Finding{
 		{Check: finding.Replicas}, {Check: finding.Path, Node: "n0", Peer: "n1"},
 		{Check: finding.Node, Node: "n1", Remedy: "Start it."}, {Check: finding.Node, Node: "n2"},
 		{Check: finding.Quorum, Node: "n1"}, {Check: finding.Node, Node: "n3", Cause: "It is locked."},
@@ -96,11 +103,11 @@ func TestStatus_leavesOutWhatTheViewKnowsBetter(t *testing.T) {
 	if s.Pending || len(s.Faults) != 1 || s.Faults[0].Node != "n3" || s.Remedies["n1"] != "Start it." {
 		t.Errorf("the status is %+v", s)
 	}
-	r = r.next(report{}, errors.New("timeout"), later, now.Add(time.Minute))
+	r = r.next(doctor.Report{}, errors.New("timeout"), later, now.Add(time.Minute))
 	if s := r.statusFor(later, now); s.Failure != "timeout" || len(s.Faults) != 1 || !s.Examined.Equal(now) {
 		t.Errorf("after a failure, the status is %+v", s)
 	}
-	if s := r.next(report{}, nil, later, now).statusFor(later, now); s.Failure != "" || len(s.Faults) != 0 {
+	if s := r.next(doctor.Report{}, nil, later, now).statusFor(later, now); s.Failure != "" || len(s.Faults) != 0 {
 		t.Errorf("after a report without faults, the status is %+v", s)
 	}
 }

@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/deploy"
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/skepclient"
 )
 
 const (
@@ -69,7 +69,7 @@ func (s Status) Running() bool { return s.Ended.IsZero() }
 
 // Runner owns the deployments of a server.
 type Runner struct {
-	api      *client.Client
+	api      *skepclient.Client
 	planning chan struct{} // has an element for each plan that is being made
 	changed  wake.Broadcast
 	workers  sync.WaitGroup
@@ -86,7 +86,7 @@ type deployment struct {
 }
 
 // New returns a Runner that deploys through api.
-func New(api *client.Client) *Runner {
+func New(api *skepclient.Client) *Runner {
 	return &Runner{api: api, planning: make(chan struct{}, maxPlanning), histories: map[string]cachedHistory{}}
 }
 

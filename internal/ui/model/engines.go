@@ -3,16 +3,17 @@ package model
 import (
 	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine/info"
+	"github.com/skep/skep/internal/skepclient"
 )
 
 // readEngine reads a single engine as the only node.
@@ -34,25 +35,15 @@ func (s *session) readEngine(ctx context.Context) error {
 // readEngines reads the engines of skep manage as nodes. If the manager lacks or denies the route, views
 // have no nodes and a Problem, but containers, logs and terminals still work.
 func (s *session) readEngines(ctx context.Context) error {
-	resp, err := s.get(ctx, info.EnginesPath)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	var engines []info.EngineSummary
+	engines, err := s.api.Engines(ctx)
 	var problem string
-	switch resp.StatusCode {
-	case http.StatusOK:
-		err = json.NewDecoder(resp.Body).Decode(&engines)
-	case http.StatusNotFound:
+	switch {
+	case errors.Is(err, skepclient.ErrTooOld):
 		problem = "The nodes are not shown, because this manager is older than skep ui. Upgrade skep manage."
-	case http.StatusForbidden:
+	case errdefs.IsPermissionDenied(err):
 		problem = "The nodes are not shown, because the manager denies GET " + info.EnginesPath +
 			". Allow it in the authorization plugin."
-	default:
-		err = errorOf(resp)
-	}
-	if err != nil {
+	case err != nil:
 		return fmt.Errorf("list the engines: %w", err)
 	}
 	s.update(func(c *cluster) {

@@ -20,6 +20,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/testing/leaktest"
 	"github.com/skep/skep/internal/ui/model"
@@ -219,7 +220,7 @@ func (f *fakeAPI) run(ctx context.Context) (m *model.Model, wait func()) {
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	m = model.New(api, nil)
+	m = model.New(skepclient.New(api), nil)
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
 	return m, func() {

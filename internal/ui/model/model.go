@@ -9,10 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/moby/moby/client"
-
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/skepclient"
 )
 
 const (
@@ -25,7 +24,7 @@ const (
 // Model watches a cluster through a Docker API. It publishes views while Run runs, and keeps the last one
 // afterwards.
 type Model struct {
-	api     *client.Client
+	api     *skepclient.Client
 	logger  *slog.Logger
 	changed wake.Signal // the cluster has changed since the last view
 	newView wake.Broadcast
@@ -37,7 +36,7 @@ type Model struct {
 var _ Feed = (*Model)(nil)
 
 // New returns a Model. The caller closes api after Run has returned. A nil logger discards all logs.
-func New(api *client.Client, logger *slog.Logger) *Model {
+func New(api *skepclient.Client, logger *slog.Logger) *Model {
 	logger = cmp.Or(logger, slog.New(slog.DiscardHandler))
 	c := newCluster(&View{Problem: "not connected yet"})
 	return &Model{api: api, logger: logger, changed: wake.New(), cluster: c}

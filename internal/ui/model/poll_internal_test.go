@@ -15,6 +15,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/skepclient"
 )
 
 // slowManager is a manager of Docker Engine with so many tasks that a list of all takes two seconds.
@@ -78,7 +80,7 @@ func TestPoller_seesChangesSoonWithoutListingAllTasks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := New(api, nil)
+		m := New(skepclient.New(api), nil)
 		s := newSession(m)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)

@@ -2,14 +2,9 @@ package model
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"reflect"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 )
 
@@ -31,7 +27,6 @@ const (
 // session is one attempt to watch the API. It ends when any of its requests fails.
 type session struct {
 	*Model
-	raw    *http.Client  // for routes that client.Client lacks
 	loaded chan struct{} // closed when the initial lists have been read
 
 	// latency is the round-trip time of a ping.
@@ -45,19 +40,14 @@ type session struct {
 }
 
 func newSession(m *Model) *session {
-	dial := m.api.Dialer()
 	return &session{
 		Model: m, loaded: make(chan struct{}), swarm: newStaleness(), inventory: newStaleness(), statuses: newStaleness(),
-		raw: &http.Client{Transport: &http.Transport{
-			DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
-			IdleConnTimeout: 10 * pingInterval, // long, because each connection may start an ssh process
-		}},
 	}
 }
 
 // run watches the cluster until a request fails, and returns its error.
 func (s *session) run(ctx context.Context) error {
-	defer s.raw.CloseIdleConnections()
+	defer s.api.Close() // its idle connections, which may be dead
 	var parts sync.WaitGroup
 	defer parts.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -143,8 +133,8 @@ type identity struct {
 	pinged string // name and version in the Server header of pings
 	swarm  string // the Swarm header of pings, which has the node's role
 	info   system.Info
-	user   *access.User  // nil for an admin
-	watch  io.ReadCloser // body of /skep/watch; nil if the server lacks that route
+	user   *access.User                            // nil for an admin
+	watch  *skepclient.Lines[skepclient.WatchLine] // nil if the server lacks that route
 }
 
 // identify determines the kind of the server. The caller closes the result's watch stream.
@@ -164,8 +154,8 @@ func (s *session) identify(ctx context.Context, api identity) (identity, error) 
 	case api.info.Swarm.ControlAvailable:
 		api.kind = Swarm
 		var server string
-		if api.watch, server, err = s.watch(ctx); err != nil {
-			return api, err
+		if api.watch, server, err = s.api.Watch(ctx); err != nil && !errors.Is(err, skepclient.ErrTooOld) {
+			return api, fmt.Errorf("watch the swarm: %w", err)
 		}
 		if manyEngines = api.watch != nil; manyEngines {
 			api.server = server // the ping's Server header names the manager's local engine, so use that of the watch
@@ -206,41 +196,8 @@ func (i identity) sameCluster(as identity) bool {
 func (s *session) ping(ctx context.Context) (identity, error) {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
-	resp, err := s.get(ctx, "/_ping")
-	if err != nil {
-		return identity{}, err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return identity{}, errorOf(resp)
-	}
-	if _, err := io.Copy(io.Discard, resp.Body); err != nil { // drain it, so that the connection is reused
-		return identity{}, err
-	}
-	return identity{server: serverOf(resp), pinged: serverOf(resp), swarm: resp.Header.Get("Swarm")}, nil
-}
-
-// serverOf returns the name and version in the Server header, such as "skep 1.2".
-func serverOf(resp *http.Response) string {
-	server, _, _ := strings.Cut(resp.Header.Get("Server"), " ")
-	return strings.Replace(server, "/", " ", 1)
-}
-
-// get sends a request for a path without an API version.
-func (s *session) get(ctx context.Context, path string) (*http.Response, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://docker"+path, http.NoBody)
-	if err != nil {
-		return nil, err
-	}
-	return s.raw.Do(r)
-}
-
-// errorOf returns the status and the start of the body of a failed response.
-func errorOf(resp *http.Response) error {
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // the status is enough if this fails
-	refusal := struct{ Message string }{strings.TrimSpace(string(text))}
-	_ = json.Unmarshal(text, &refusal) // proxies answer in plain text
-	return fmt.Errorf("%s: %s", resp.Status, refusal.Message)
+	server, role, err := s.api.Identify(ctx)
+	return identity{server: server, pinged: server, swarm: role}, err
 }
 
 // watchdog pings the API. It returns an error when a ping fails, or when the server's version or role changes.

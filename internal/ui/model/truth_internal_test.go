@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/volume"
 
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -135,7 +136,7 @@ func TestUsers_areFoundWithNodeNames(t *testing.T) {
 	if got := describe(); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	c.setVolumeStatuses([]*volumestatus.Volume{{Name: "data"}})
+	c.setVolumeStatuses([]volumestatus.Volume{{Name: "data"}})
 	if got := describe()[6:]; !slices.Equal(got, []string{"data[db] true"}) {
 		t.Errorf("with a status, the volumes are %q", got)
 	}
@@ -206,7 +207,7 @@ func TestService_thatIsNeverRestartedFinishes(t *testing.T) {
 func TestView_hasAProblemWhileNoLeaderAnswers(t *testing.T) {
 	c := withService()
 	for _, stale := range []bool{true, false} {
-		c.apply(&watchLine{Stale: &stale})
+		c.apply(&skepclient.WatchLine{Stale: &stale})
 		if got := c.next().Problem; (got != "") != stale {
 			t.Errorf("stale is %v, and the problem %q", stale, got)
 		}

@@ -2,13 +2,11 @@ package model
 
 import (
 	"context"
-	"encoding/json"
-	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"time"
 
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -17,9 +15,8 @@ const (
 	// statusInterval is the minimum time between reads of the volumes' statuses without an event. The start and
 	// the progress of a move have no events.
 	statusInterval = 5 * time.Second
-	// statusTimeout and maxStatusBytes limit one read.
-	statusTimeout  = 10 * time.Second
-	maxStatusBytes = 64 << 20
+	// statusTimeout limits one read.
+	statusTimeout = 10 * time.Second
 )
 
 // followVolumeStatuses polls the statuses of local volumes. It is apart from the inventory, because only the
@@ -34,29 +31,19 @@ func (s *session) followVolumeStatuses(ctx context.Context) error {
 func (s *session) readVolumeStatuses(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	resp, err := s.get(ctx, volumestatus.Path)
-	if err != nil {
-		return nil
-	}
-	defer resp.Body.Close()
-	switch resp.StatusCode {
-	case http.StatusOK:
-		var all []*volumestatus.Volume
-		if err := json.NewDecoder(io.LimitReader(resp.Body, maxStatusBytes)).Decode(&all); err == nil {
-			s.update(func(c *cluster) { c.setVolumeStatuses(all) })
-		}
-	case http.StatusNotFound, http.StatusNotImplemented, http.StatusForbidden:
+	switch all, err := s.api.Volumes(ctx, false); {
+	case err == nil:
+		s.update(func(c *cluster) { c.setVolumeStatuses(all) })
+	case skepclient.IsFinal(err):
 		s.update(func(c *cluster) { c.statuses = nil })
 	}
 	return nil
 }
 
-func (c *cluster) setVolumeStatuses(all []*volumestatus.Volume) {
+func (c *cluster) setVolumeStatuses(all []volumestatus.Volume) {
 	c.statuses = make(map[string]*volumestatus.Volume, len(all))
 	for _, v := range all {
-		if v != nil {
-			c.statuses[v.Name] = v
-		}
+		c.statuses[v.Name] = &v
 	}
 }
 

@@ -1,59 +1,21 @@
 package model
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"maps"
-	"net/http"
 
-	"github.com/moby/moby/api/types/network"
-	"github.com/moby/moby/api/types/swarm"
+	"github.com/skep/skep/internal/skepclient"
 )
 
-// watchPath is the route at which skep's managers stream the objects of a swarm.
-const watchPath = "/skep/watch"
-
-// watchLine is one line of the stream. Exactly one field is set. Tasks have only the fields that views need.
-type watchLine struct {
-	Node     *swarm.Node
-	Service  *swarm.Service
-	Task     *swarm.Task
-	Network  *network.Network
-	Secret   *swarm.Secret
-	Config   *swarm.Config
-	Removed  *struct{ Type, ID string }
-	Complete bool  // all objects have been sent; changes follow
-	Stale    *bool // no leader answers; false when one does again
-}
-
-// watch opens the stream, and returns it with the server's name and version. The stream is nil if the manager
-// lacks the route.
-func (s *session) watch(ctx context.Context) (stream io.ReadCloser, server string, err error) {
-	resp, err := s.get(ctx, watchPath)
-	if err != nil {
-		return nil, "", err
-	}
-	switch resp.StatusCode {
-	case http.StatusOK:
-		return resp.Body, serverOf(resp), nil
-	case http.StatusNotFound:
-		return nil, "", resp.Body.Close()
-	}
-	defer resp.Body.Close()
-	return nil, "", fmt.Errorf("watch the swarm: %w", errorOf(resp))
-}
-
 // readWatch applies the lines of a stream until it ends.
-func (s *session) readWatch(stream io.Reader) error {
-	lines := json.NewDecoder(stream)
+func (s *session) readWatch(lines *skepclient.Lines[skepclient.WatchLine]) error {
 	listed := map[string]bool{} // IDs in the initial snapshot; nil once it is complete
 	for {
-		var l watchLine
-		if err := lines.Decode(&l); errors.Is(err, io.EOF) {
+		l, err := lines.Next()
+		if errors.Is(err, io.EOF) {
 			return errors.New("the manager has ended the watch of its swarm")
 		} else if err != nil {
 			return fmt.Errorf("watch the swarm: %w", err)
@@ -73,7 +35,7 @@ func (s *session) readWatch(stream io.Reader) error {
 }
 
 // apply applies a line of the stream, and returns the object's ID.
-func (c *cluster) apply(l *watchLine) (id string) {
+func (c *cluster) apply(l *skepclient.WatchLine) (id string) {
 	switch {
 	case l.Node != nil:
 		c.setNode(l.Node.ID, convertNode(l.Node))

@@ -98,7 +98,7 @@ func TestRollback_appliesOnlyThePlanThatWasShown(t *testing.T) {
 	for changed := runner.Changed(); runner.List()[0].Running(); changed = runner.Changed() {
 		<-changed
 	}
-	wantInPage(t, get(t, h, w.Header().Get("Location")), http.StatusOK, "Rollback of shop to deploy 1", "/services/create")
+	wantInPage(t, get(t, h, w.Header().Get("Location")), http.StatusOK, "Rollback of shop to deploy 1", "service shop_web: the disk is full")
 }
 
 func TestRollback_isOnlyForDeployers(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/ui/deployments"
 	"github.com/skep/skep/internal/ui/model"
@@ -151,7 +152,7 @@ func newDeployer(t *testing.T) (*deployments.Runner, *emptySwarm) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runner := deployments.New(api)
+	runner := deployments.New(skepclient.New(api))
 	t.Cleanup(func() { _ = runner.Run(t.Context()) })
 	return runner, swarm
 }

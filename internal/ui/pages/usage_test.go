@@ -13,6 +13,7 @@ import (
 
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/ui/checkup"
 	"github.com/skep/skep/internal/ui/model"
 	"github.com/skep/skep/internal/ui/usage"
@@ -63,7 +64,7 @@ func TestUsage_isOnPagesFromBeforeTheyWereOpened(t *testing.T) {
 }
 
 // doctorWith returns a client of a manager that answers after three seconds.
-func doctorWith(status int, body string) *http.Client {
+func doctorWith(t *testing.T, status int, body string) *skepclient.Client {
 	dial := func(context.Context, string, string) (net.Conn, error) {
 		ours, theirs := net.Pipe()
 		go func() {
@@ -74,7 +75,11 @@ func doctorWith(status int, body string) *http.Client {
 		}()
 		return ours, nil
 	}
-	return &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	api, err := client.New(client.WithHost("unix:///pipe"), client.WithDialContext(dial))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return skepclient.New(api)
 }
 
 func TestOverview_hasTheFindingsOfTheDoctor(t *testing.T) {
@@ -87,7 +92,7 @@ func TestOverview_hasTheFindingsOfTheDoctor(t *testing.T) {
 		want        []string
 	}{
 		"no faults": {200, `{"Nodes":[{}]}`, "ready", []string{"No problems found", "every 1 min"}},
-		"a failure": {500, `{"message":"no"}`, "ready", []string{">1 problem<", "examination failed", "refuses: no"}},
+		"a failure": {500, `{"message":"no store"}`, "ready", []string{">1 problem<", "examination failed", "no store"}},
 		"faults": {200, faults, "down", []string{
 			">3 problems<", "The &lt;b&gt;disk&lt;/b&gt; is full.", "Free space.", "First found", "Start the machine.",
 		}},
@@ -99,7 +104,7 @@ func TestOverview_hasTheFindingsOfTheDoctor(t *testing.T) {
 			if c.state == "down" {
 				feed.view.Services = []*model.Service{{ID: "s", Desired: 1, Problem: "no space left on device"}}
 			}
-			doctor := checkup.New(feed, doctorWith(c.status, c.body))
+			doctor := checkup.New(feed, doctorWith(t, c.status, c.body))
 			go func() { _ = doctor.Run(t.Context()) }()
 			h := New(feed, Options{Doctor: doctor})
 			s := open(t, h, liveAddress(t, h, "/"))

@@ -25,10 +25,11 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// The paths of the report, and of a node's facts. They are extensions of Docker's API.
+// The paths of the report, of a node's facts, and of the report on a node's networks. They are extensions of Docker's API.
 const (
-	ReportPath = "/skep/doctor"
-	FactsPath  = "/skep/doctor/node"
+	ReportPath   = "/skep/doctor"
+	FactsPath    = "/skep/doctor/node"
+	NetworksPath = "/skep/networks"
 )
 
 const (

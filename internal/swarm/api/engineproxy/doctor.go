@@ -13,15 +13,7 @@ import (
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/engine"
-)
-
-// doctorPath is the path of a node's network report. It is an extension of Docker's API.
-const doctorPath = "/skep/networks"
-
-// The paths of the report of `skep doctor`, and of the facts that a manager gathers for it from each node.
-const (
-	reportPath = "/skep/doctor"
-	factsPath  = "/skep/doctor/node"
+	"github.com/skep/skep/internal/swarm/api/doctor"
 )
 
 // Doctor examines a node and its networks.
@@ -43,7 +35,7 @@ type Doctor struct {
 func mendAsPost(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, asked, _ := apiversion.CutPath(path.Clean(r.URL.Path))
-		if asked == doctorPath && r.Method == http.MethodGet && dockerapi.Bool(r, "mend") {
+		if asked == doctor.NetworksPath && r.Method == http.MethodGet && dockerapi.Bool(r, "mend") {
 			r = r.Clone(r.Context())
 			r.Method = http.MethodPost
 		}
@@ -75,7 +67,7 @@ func (p *Proxy) doctor(w http.ResponseWriter, r *http.Request) error {
 	defer conn.Close()
 	stop := context.AfterFunc(r.Context(), func() { conn.Close() })
 	defer stop()
-	address := "http://node" + doctorPath
+	address := "http://node" + doctor.NetworksPath
 	if mend {
 		address += "?mend=1" // earlier releases look at this, and accept any method
 	}

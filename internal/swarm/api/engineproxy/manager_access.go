@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/docker/taskfilter"
 	"github.com/skep/skep/internal/lib/audit"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
+	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 )
 
@@ -52,10 +53,10 @@ func (p *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Acce
 		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
 			"this node lets managers have %s access to its engine, and %s %s is not part of that: "+
 				"see --engine-api of its skep daemon", access, r.Method, asked))
-	case asked == doctorPath:
+	case asked == doctor.NetworksPath:
 		r.URL.RawQuery = withoutNode(r.URL.Query()) // managers connect to other nodes directly
 		return p.doctor(w, r)
-	case asked == factsPath && r.Method == http.MethodGet:
+	case asked == doctor.FactsPath && r.Method == http.MethodGet:
 		return serveExamination(p.examiner.Facts)(w, r)
 	case strings.HasPrefix(r.URL.Path, volumecopy.Prefix) && p.volumes != nil:
 		p.volumes.ServeHTTP(w, r)
@@ -92,7 +93,7 @@ var readablePaths = regexp.MustCompile(`^(` + strings.Join([]string{
 	`/images/.+/(json|get|history|attestations)`,
 	`/distribution/.+/json`,
 	`/(networks|volumes)(/.+)?`,
-	doctorPath,
-	factsPath,
+	doctor.NetworksPath,
+	doctor.FactsPath,
 	volumecopy.Prefix + `[^/]+/(usage|inspect)`,
 }, "|") + `)$`)

@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/lib/audit"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/api/userapi"
@@ -170,9 +171,9 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 		return p.version, false
 	case method == http.MethodGet && path == access.SelfPath:
 		return serveSelf, false
-	case path == doctorPath && (method == http.MethodGet || method == http.MethodPost):
+	case path == doctor.NetworksPath && (method == http.MethodGet || method == http.MethodPost):
 		return p.doctor, false
-	case path == reportPath && method == http.MethodGet:
+	case path == doctor.ReportPath && method == http.MethodGet:
 		return serveExamination(p.examiner.Report), false
 	case isLookup(method, path) && p.swarm.Manages():
 		return p.registries.serveLookup, false

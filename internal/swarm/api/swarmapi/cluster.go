@@ -156,12 +156,12 @@ func (s *Router) unlock(_ http.ResponseWriter, r *http.Request, _ map[string]str
 	return s.node.Unlock(r.Context(), req.UnlockKey)
 }
 
-// listenRequest is the body of POST /swarm/listen, a route that engines don't have. The addresses
+// ListenRequest is the body of POST /swarm/listen, a route that engines don't have. The addresses
 // are like those of InitRequest, but ListenAddr is required, unless the request has only TemporaryAddr.
-type listenRequest struct{ ListenAddr, AdvertiseAddr, TemporaryAddr string }
+type ListenRequest struct{ ListenAddr, AdvertiseAddr, TemporaryAddr string }
 
 func (s *Router) listen(_ http.ResponseWriter, r *http.Request, _ map[string]string) error {
-	var req listenRequest
+	var req ListenRequest
 	if err := readBody(r, &req); err != nil {
 		return err
 	}
@@ -180,5 +180,8 @@ func (s *Router) reconnect(w http.ResponseWriter, r *http.Request, _ map[string]
 	if err != nil {
 		return err
 	}
-	return dockerapi.WriteJSON(w, http.StatusOK, struct{ Silent []string }{silent})
+	return dockerapi.WriteJSON(w, http.StatusOK, Reconnected{silent})
 }
+
+// Reconnected is the response to POST /swarm/reconnect. Silent has the addresses at which no node has answered.
+type Reconnected struct{ Silent []string }

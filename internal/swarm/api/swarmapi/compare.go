@@ -56,5 +56,8 @@ func (s *Router) compareSecret(c call, w http.ResponseWriter, r *http.Request) e
 		return status.Error(codes.Unavailable, "this manager has not received the latest change of the secret; try again")
 	}
 	same := subtle.ConstantTimeCompare(own.GetSpec().GetData(), want.Data) == 1
-	return dockerapi.WriteJSON(w, http.StatusOK, struct{ Same bool }{same})
+	return dockerapi.WriteJSON(w, http.StatusOK, Comparison{same})
 }
+
+// Comparison is the response to POST /secrets/{id}/compare.
+type Comparison struct{ Same bool }

@@ -12,12 +12,13 @@ import (
 	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
-// watchLine is one line of a watch; one of its fields is set. Objects are those of Docker's API, without
+// WatchLine is one line of a watch; one of its fields is set. Objects are those of Docker's API, without
 // what lists of many objects do not need: a swarm can have tens of thousands of tasks.
-type watchLine struct {
+// T is the type of a task: clients decode it as a whole task.
+type WatchLine[T any] struct {
 	Node     *api.Node        `json:",omitempty"`
 	Service  *api.Service     `json:",omitempty"`
-	Task     *watchedTask     `json:",omitempty"`
+	Task     *T               `json:",omitempty"`
 	Network  *network.Network `json:",omitempty"`
 	Secret   *api.Secret      `json:",omitempty"`
 	Config   *api.Config      `json:",omitempty"`
@@ -26,6 +27,8 @@ type watchLine struct {
 	// Stale becomes true when no leader answers, and false when one does again.
 	Stale *bool `json:",omitempty"`
 }
+
+type watchLine = WatchLine[watchedTask]
 
 type removal struct{ Type, ID string }
 

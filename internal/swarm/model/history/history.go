@@ -4,7 +4,6 @@ package history
 
 import (
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -27,7 +26,7 @@ const (
 
 // Path returns the route of a stack's history. GET returns a [History], and POST begins a [Deploy]. At PATH/NUMBER, GET
 // returns a [Release], and POST takes an [End].
-func Path(stack string) string { return StacksPath + "/" + url.PathEscape(stack) + "/deploys" }
+func Path(stack string) string { return StacksPath + "/" + stack + "/deploys" }
 
 // History is what a stack's viewers may know of its deploys. Fields are only added, here and in the types below.
 type History struct {

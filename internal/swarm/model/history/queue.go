@@ -1,7 +1,6 @@
 package history
 
 import (
-	"net/url"
 	"time"
 )
 
@@ -14,7 +13,7 @@ const (
 
 // QueuePath returns the route of the queue in which the deploys of a stack take turns. POST adds a [Ticket]. At PATH/ID,
 // PUT renews the ticket and returns those ahead of it, and DELETE removes it.
-func QueuePath(stack string) string { return StacksPath + "/" + url.PathEscape(stack) + "/queue" }
+func QueuePath(stack string) string { return StacksPath + "/" + stack + "/queue" }
 
 // Ticket is the place of a deploy in the queue of its stack. The deploy may begin when no ticket is ahead.
 type Ticket struct {

@@ -1,0 +1,56 @@
+// Package skepclient is the client of the routes that skep adds to Docker's API. The command line, deploy, the UI and
+// takeover build no requests of their own.
+//
+// Each route has a method. Its path and its wire types are those that the server uses. If the server refuses a request,
+// the error has the server's message and the errdefs kind of its status. If the server lacks the route, the error
+// is [ErrTooOld].
+package skepclient
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/docker/dockerhost"
+)
+
+// idleTimeout is how long an unused connection is kept. It is long, because each connection may start an ssh process.
+const idleTimeout = 30 * time.Second
+
+// Client is Docker's client with the methods of skep's routes. It is safe for concurrent use.
+type Client struct {
+	*client.Client
+	name string
+	// Reads share connections. Any other request gets a new connection, because it could not be repeated if the server
+	// had just closed an idle one.
+	shared, single *http.Transport
+}
+
+// Connect returns a client of an endpoint. The first request opens a connection.
+func Connect(endpoint *dockerhost.Endpoint) (*Client, error) {
+	docker, err := endpoint.Connect()
+	if err != nil {
+		return nil, err
+	}
+	c := New(docker)
+	c.name = endpoint.String()
+	return c, nil
+}
+
+// New returns a client that connects to the same API as docker.
+func New(docker *client.Client) *Client {
+	c := &Client{Client: docker, name: docker.DaemonHost()}
+	c.shared = &http.Transport{DialContext: c.dial, IdleConnTimeout: idleTimeout}
+	c.single = &http.Transport{DialContext: c.dial, DisableKeepAlives: true}
+	return c
+}
+
+// String returns the address of the API, for messages.
+func (c *Client) String() string { return c.name }
+
+// Close closes the idle connections. The client can still be used.
+func (c *Client) Close() error {
+	c.shared.CloseIdleConnections()
+	return c.Client.Close()
+}

@@ -1,0 +1,44 @@
+package skepclient
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/skep/skep/internal/swarm/model/history"
+)
+
+// History returns the last deploys of a stack.
+func (c *Client) History(ctx context.Context, stack string) (history.History, error) {
+	return call[history.History](ctx, c, get(history.Path(stack), nil))
+}
+
+// Release returns the services that a stack had after one of its deploys.
+func (c *Client) Release(ctx context.Context, stack string, number int) (history.Release, error) {
+	return call[history.Release](ctx, c, get(fmt.Sprint(history.Path(stack), "/", number), nil))
+}
+
+// BeginDeploy adds a deploy to the history of a stack, and returns it with its number.
+func (c *Client) BeginDeploy(ctx context.Context, stack string, d history.Deploy) (history.Deploy, error) {
+	return call[history.Deploy](ctx, c, post(history.Path(stack), nil, d))
+}
+
+// EndDeploy records the outcome of a deploy.
+func (c *Client) EndDeploy(ctx context.Context, stack string, number int, end history.End) error {
+	return c.do(ctx, post(fmt.Sprint(history.Path(stack), "/", number), nil, end))
+}
+
+// JoinQueue returns a ticket for the last place in the queue of a stack's deploys.
+func (c *Client) JoinQueue(ctx context.Context, stack string) (history.Ticket, error) {
+	return call[history.Ticket](ctx, c, post(history.QueuePath(stack), nil, nil))
+}
+
+// RenewTicket keeps a place in the queue, and returns the tickets that are ahead of it.
+func (c *Client) RenewTicket(ctx context.Context, stack, id string) ([]history.Ticket, error) {
+	return call[[]history.Ticket](ctx, c, request{method: http.MethodPut, path: history.QueuePath(stack) + "/" + id})
+}
+
+// LeaveQueue removes a ticket.
+func (c *Client) LeaveQueue(ctx context.Context, stack, id string) error {
+	return c.do(ctx, request{method: http.MethodDelete, path: history.QueuePath(stack) + "/" + id})
+}

@@ -1,0 +1,95 @@
+package skepclient
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/multiengine/info"
+	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/network"
+)
+
+// Identify pings the API. It returns the server's name and version, such as "skep 1.2", and its role in a swarm.
+func (c *Client) Identify(ctx context.Context) (server, role string, _ error) {
+	resp, err := c.send(ctx, c.shared, get("/_ping", nil))
+	_, err = decode[noResult](resp, err)
+	return resp.server(), resp.header.Get("Swarm"), err
+}
+
+func (r response) server() string {
+	server, _, _ := strings.Cut(r.header.Get("Server"), " ")
+	return strings.Replace(server, "/", " ", 1)
+}
+
+// WatchLine is a line of a watch. Its task has only the fields that lists need.
+type WatchLine = swarmapi.WatchLine[swarm.Task]
+
+// Watch returns a stream with all objects of the swarm and their changes, and the manager's name and version.
+func (c *Client) Watch(ctx context.Context) (_ *Lines[WatchLine], server string, _ error) {
+	resp, err := c.open(ctx, get(swarmapi.WatchPath, nil))
+	lines, err := linesOf[WatchLine](resp, err)
+	return lines, resp.server(), err
+}
+
+// Engines returns the engines of skep manage.
+func (c *Client) Engines(ctx context.Context) ([]info.EngineSummary, error) {
+	return call[[]info.EngineSummary](ctx, c, get(info.EnginesPath, nil))
+}
+
+// Doctor returns the report of skep doctor.
+func (c *Client) Doctor(ctx context.Context) (doctor.Report, error) {
+	report, err := call[doctor.Report](ctx, c, get(doctor.ReportPath, nil))
+	if err == nil && len(report.Nodes) == 0 { // any JSON object would pass as a report without faults
+		err = errors.New("the report has no nodes")
+	}
+	return report, err
+}
+
+// NetworkReport examines the networks of a node, or else those of the server. With mend, it also repairs them.
+func (c *Client) NetworkReport(ctx context.Context, node string, mend bool) (network.Report, error) {
+	query := url.Values{}
+	if node != "" {
+		query.Set("node", node)
+	}
+	if mend {
+		query.Set("mend", "1")
+		// Earlier releases lack the POST, and mend with the GET.
+		if report, err := call[network.Report](ctx, c, post(doctor.NetworksPath, query, nil)); !errors.Is(err, ErrTooOld) {
+			return report, err
+		}
+	}
+	return call[network.Report](ctx, c, get(doctor.NetworksPath, query))
+}
+
+// PlanDrain returns what a drain of a node would do. The node is asked about its data.
+func (c *Client) PlanDrain(ctx context.Context, nodeID string, keepData bool) (drain.Status, error) {
+	query := url.Values{"losses": {"true"}, "volumes": {strconv.FormatBool(!keepData)}}
+	return call[drain.Status](ctx, c, get(drain.Path+"/"+nodeID, query))
+}
+
+// DrainStatus returns how far the drain of a node has got.
+func (c *Client) DrainStatus(ctx context.Context, nodeID string) (drain.Status, error) {
+	return call[drain.Status](ctx, c, get(drain.Path+"/"+nodeID, nil))
+}
+
+// DrainForShutdown ends all tasks of the server's own node, and waits for that.
+func (c *Client) DrainForShutdown(ctx context.Context) error {
+	return c.do(ctx, post(drain.Path, nil, nil))
+}
+
+// Listen changes the addresses of the server's manager while it runs.
+func (c *Client) Listen(ctx context.Context, r swarmapi.ListenRequest) error {
+	return c.do(ctx, post("/swarm/listen", nil, r))
+}
+
+// Reconnect has the manager pass the managers' addresses to the nodes at addrs.
+func (c *Client) Reconnect(ctx context.Context, addrs []string) (swarmapi.Reconnected, error) {
+	return call[swarmapi.Reconnected](ctx, c, post("/swarm/reconnect", url.Values{"addr": addrs}, nil))
+}

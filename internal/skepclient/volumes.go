@@ -1,0 +1,86 @@
+package skepclient
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// volumePath returns the route of a volume. In all methods, a name may also be the absolute path of a directory.
+func volumePath(name string) string { return volumestatus.Path + "/" + name }
+
+// Volumes returns the local volumes of all nodes, with their copies.
+func (c *Client) Volumes(ctx context.Context, withSizes bool) ([]volumestatus.Volume, error) {
+	return call[[]volumestatus.Volume](ctx, c, get(volumestatus.Path, url.Values{"size": {strconv.FormatBool(withSizes)}}))
+}
+
+// Volume returns one volume that has a record.
+func (c *Client) Volume(ctx context.Context, name string) (volumestatus.Volume, error) {
+	return call[volumestatus.Volume](ctx, c, get(volumePath(name), nil))
+}
+
+// UseVolume makes the copy on a node the current one. Only deploys name a stack.
+func (c *Client) UseVolume(ctx context.Context, name, node, stack string) (volumestatus.UseResponse, error) {
+	query := url.Values{"node": {node}}
+	if stack != "" {
+		query.Set("stack", stack)
+	}
+	return call[volumestatus.UseResponse](ctx, c, post(volumePath(name)+"/use", query, nil))
+}
+
+// GiveUpVolume lets the next task start with an empty volume.
+func (c *Client) GiveUpVolume(ctx context.Context, name string) error {
+	return c.do(ctx, post(volumePath(name)+"/give-up", nil, nil))
+}
+
+// MoveVolume begins a move. With replace, data under that name on the node is deleted.
+func (c *Client) MoveVolume(ctx context.Context, name, node string, replace bool) (volumestatus.MoveResponse, error) {
+	query := url.Values{"node": {node}, "replace": {strconv.FormatBool(replace)}}
+	return call[volumestatus.MoveResponse](ctx, c, post(volumePath(name)+"/move", query, nil))
+}
+
+// CancelMove undoes the move of a volume that is in progress.
+func (c *Client) CancelMove(ctx context.Context, name string) error {
+	return c.do(ctx, post(volumePath(name)+"/cancel-move", nil, nil))
+}
+
+// FailOver makes the standby of a volume its current copy, and returns that standby.
+func (c *Client) FailOver(ctx context.Context, name string) (volumestatus.Standby, error) {
+	return decode[volumestatus.Standby](c.open(ctx, post(volumePath(name)+volumestatus.FailoverSuffix, nil, nil)))
+}
+
+// ExportVolumes waits for a snapshot of one or more volumes, and returns it as a tar archive that the caller closes.
+func (c *Client) ExportVolumes(ctx context.Context, names []string) (about volumestatus.Export, _ io.ReadCloser, _ error) {
+	resp, err := c.open(ctx, post(volumePath(names[0])+volumestatus.ExportSuffix, url.Values{"with": names[1:]}, nil))
+	if err != nil {
+		return about, nil, err
+	}
+	if err := json.Unmarshal([]byte(resp.header.Get(volumestatus.ExportHeader)), &about); err != nil {
+		return about, nil, errors.Join(fmt.Errorf("read the manager's response: %w", err), resp.Close())
+	}
+	return about, resp, nil
+}
+
+// ImportVolume replaces the data of a volume by a tar archive. If node is empty, the managers choose one.
+func (c *Client) ImportVolume(ctx context.Context, name, node string, archive io.Reader) (volumestatus.Imported, error) {
+	path, query := volumePath(name)+volumestatus.ImportSuffix, url.Values{"node": {node}}
+	return decode[volumestatus.Imported](c.open(ctx, request{method: http.MethodPut, path: path, query: query, body: archive}))
+}
+
+// SendFiles sends the files of a project to a volume; see [volumestatus.FilesSuffix].
+func (c *Client) SendFiles(ctx context.Context, name, node, stack string, tar io.Reader) (volumestatus.FilesResponse, error) {
+	path, query := volumePath(name)+volumestatus.FilesSuffix, url.Values{"stack": {stack}, "node": {node}}
+	return decode[volumestatus.FilesResponse](c.open(ctx, request{method: http.MethodPut, path: path, query: query, body: tar}))
+}
+
+// FindPaths returns what each node has at some absolute paths.
+func (c *Client) FindPaths(ctx context.Context, paths []string) (map[string][]volumestatus.Found, error) {
+	return call[map[string][]volumestatus.Found](ctx, c, post(volumestatus.FindPath, nil, paths))
+}
