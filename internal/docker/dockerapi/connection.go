@@ -54,6 +54,9 @@ func Deployment(r *http.Request) string { return connectionOf(r).deployment }
 // Disconnect closes the connection of a request without blocking, also if it is hijacked.
 func Disconnect(r *http.Request) {
 	conn := connectionOf(r).conn
+	if upgraded, ok := conn.(*upgradedConn); ok {
+		Disconnect(upgraded.upgrade)
+	}
 	if secured, ok := conn.(*tls.Conn); ok {
 		conn = secured.NetConn() // closing TLS would wait for a client that does not read
 	}

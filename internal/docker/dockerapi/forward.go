@@ -218,6 +218,9 @@ func Upgrade(w http.ResponseWriter, r *http.Request, to *engine.Engine, path str
 		lost := conn.hasLostOutput(err)
 		if lost {
 			reportLostOutput(r)
+			if client, ok := connectionOf(r).conn.(*upgradedConn); ok {
+				_ = client.Close() // without CloseWrite, so that the client reads an error
+			}
 		}
 		return lost
 	})

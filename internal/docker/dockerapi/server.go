@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skep/skep/internal/docker/heartbeat"
 	"github.com/skep/skep/internal/docker/rawstream"
 	"github.com/skep/skep/internal/lib/wake"
 )
@@ -28,8 +29,8 @@ type Server struct {
 	// canceled. It must be set before Serve is called. GET requests, which include logs
 	// and events, and raw streams are canceled after a fifth of it.
 	Grace time.Duration
-	// MaxConnections limits the open connections that are not hijacked; further ones are closed at once. It must be
-	// set before Serve is called. Zero means no limit.
+	// MaxConnections limits the open connections that have heartbeats or are not hijacked; further ones are closed at
+	// once. It must be set before Serve is called. Zero means no limit.
 	MaxConnections int64
 	// Multiplexes also accepts HTTP/2 on connections without TLS. It must be set before Serve is called.
 	Multiplexes bool
@@ -53,6 +54,12 @@ func (s *Server) Swap(h http.Handler) { s.handler.Store(&h) }
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.serving.Add()
 	defer s.serving.Done()
+	if conn, ok := connectionOf(r).conn.(*upgradedConn); ok {
+		r.TLS = conn.upgrade.TLS
+	} else if r.Header.Get("Upgrade") == heartbeat.Protocol {
+		s.serveHeartbeats(w, r)
+		return
+	}
 	r = beginRequest(r)
 	if r.Method == http.MethodGet {
 		ctx, cancel := context.WithCancel(r.Context())
@@ -124,6 +131,9 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 
 // countConnection enforces MaxConnections.
 func (s *Server) countConnection(conn net.Conn, state http.ConnState) {
+	if _, ok := conn.(*upgradedConn); ok {
+		return // serveHeartbeats counts it, because its wire stays open after Close
+	}
 	switch state {
 	case http.StateNew:
 		if open := s.connections.Add(1); s.MaxConnections > 0 && open > s.MaxConnections {

@@ -87,6 +87,9 @@ func peerOf(ctx context.Context) *peer {
 // withPeer adds the client on a unix socket to the connection's context. Its container is looked up at once,
 // because the process may exit before its request is logged.
 func withPeer(ctx context.Context, conn net.Conn) context.Context {
+	if upgraded, ok := conn.(*upgradedConn); ok {
+		return context.WithValue(ctx, peerKey{}, peerOf(upgraded.upgrade.Context()))
+	}
 	if secured, ok := conn.(*tls.Conn); ok {
 		conn = secured.NetConn()
 	}

@@ -48,7 +48,8 @@ func parseRemote(address string) (*remote, error) {
 	if u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "" {
 		return nil, fmt.Errorf("%s is not ssh://[USER@]HOST[:PORT][/SOCKET]", address)
 	}
-	arguments := []string{"-o", "ConnectTimeout=30", "-T"}
+	// By default, ssh gives up after three probes without an answer.
+	arguments := []string{"-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=10", "-T"}
 	if user := u.User.Username(); user != "" {
 		arguments = append(arguments, "-l", user)
 	}

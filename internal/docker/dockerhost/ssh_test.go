@@ -57,7 +57,7 @@ func TestConnect_ssh(t *testing.T) {
 		t.Fatal(err)
 	}
 	arguments, err := os.ReadFile(filepath.Join(dir, "arguments"))
-	if want := "-o ConnectTimeout=30 -T -l root -p 2222 -- n1 docker --host unix:///run/skep.sock system dial-stdio\n"; err != nil || string(arguments) != want {
+	if want := "-o ConnectTimeout=30 -o ServerAliveInterval=10 -T -l root -p 2222 -- n1 docker --host unix:///run/skep.sock system dial-stdio\n"; err != nil || string(arguments) != want {
 		t.Errorf("ssh was called with %q (%v)", arguments, err)
 	}
 
@@ -135,7 +135,7 @@ func TestConnect_refusesAddressesThatSSHWouldMisread(t *testing.T) {
 		}
 	}
 	r, err := parseRemote("ssh://-oProxyCommand=reboot")
-	if err == nil && strings.Join(r.arguments[3:5], " ") != "-- -oProxyCommand=reboot" {
+	if err == nil && strings.Join(r.arguments[5:7], " ") != "-- -oProxyCommand=reboot" {
 		t.Errorf("a host became an option: %q", r.arguments)
 	}
 }
