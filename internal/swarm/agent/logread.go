@@ -12,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/logcursor"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 const (
@@ -184,6 +185,6 @@ func logContext(t *swarmv1.Task) *swarmv1.LogContext {
 func unreadableNotice(t *swarmv1.Task, err error) *swarmv1.LogMessage {
 	return &swarmv1.LogMessage{
 		Context: logContext(t), Timestamp: timestamppb.Now(), Stream: swarmv1.LogStream_LOG_STREAM_STDERR, Notice: true,
-		Data: fmt.Appendf(nil, "skep: cannot read the log of this task: %v\n", err),
+		Data: fmt.Appendf(nil, "skep: cannot read the log of task %s: %v\n", tasks.Name(t), err),
 	}
 }

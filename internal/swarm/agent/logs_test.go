@@ -21,12 +21,14 @@ func TestAgent_saysInTheLogThatItCannotBeRead(t *testing.T) {
 	t.Parallel()
 	b := newFakeManager(t)
 	b.runAgent(t, "n1", "", withoutLogs{sim.New(sim.Timing{})})
-	b.change("n1", func(w *fakeNode) { w.assign(newTask("a")) })
+	task := newTask("a")
+	task.ServiceAnnotations, task.Slot = &swarmv1.Annotations{Name: "web"}, 2
+	b.change("n1", func(w *fakeNode) { w.assign(task) })
 	b.waitFor(t, "n1", allRun)
 
 	b.logs.subscriptions <- &swarmv1.SubscriptionMessage{Id: "1", Selector: &swarmv1.LogSelector{TaskIds: []string{"a"}}}
 
-	const want = "skep: cannot read the log of this task: the driver does not support reading\n"
+	const want = "skep: cannot read the log of task web.2: the driver does not support reading\n"
 	if lines := (<-b.logs.published).GetMessages(); len(lines) != 1 || string(lines[0].GetData()) != want {
 		t.Errorf("got %v, want the line %q", lines, want)
 	}

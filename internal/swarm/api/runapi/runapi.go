@@ -133,6 +133,7 @@ func stream(ctx context.Context, w http.ResponseWriter, state *store.Store, job 
 	for last := (oneoff.Event{}); ; {
 		event := describe(view, job.GetTaskId())
 		event.Name, event.TaskID = job.GetName(), job.GetTaskId()
+		event.Node = view.Nodes.Get(view.Tasks.Get(event.TaskID).GetNodeId()).GetDescription().GetHostname()
 		if event != last {
 			if json.NewEncoder(w).Encode(event) != nil || http.NewResponseController(w).Flush() != nil {
 				return false

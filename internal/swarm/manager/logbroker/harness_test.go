@@ -48,7 +48,10 @@ func swarm(t *testing.T, tasks ...*swarmv1.Task) *store.Store {
 }
 
 func task(id, nodeID string, state swarmv1.TaskState) *swarmv1.Task {
-	return &swarmv1.Task{Id: id, ServiceId: "web", NodeId: nodeID, Status: &swarmv1.TaskStatus{State: state}}
+	return &swarmv1.Task{
+		Id: id, ServiceId: "web", NodeId: nodeID, Status: &swarmv1.TaskStatus{State: state},
+		ServiceAnnotations: &swarmv1.Annotations{Name: "web"}, Slot: uint64(id[0]-'a') + 1, // task b is web.2
+	}
 }
 
 func write(t *testing.T, s *store.Store, f func(tx *store.Tx) error) {

@@ -70,7 +70,8 @@ func TestSubscribeLogs_reportsMissingLogs(t *testing.T) {
 	p.say <- end(id)
 	got, err := texts(reader)
 	const want = "warning: incomplete log stream. some logs could not be retrieved for the following reasons: " +
-		"node n1 is not available, node removed is not available, task waits has not been scheduled"
+		"node n1 is not available (with the lines of web.2), node removed is not available (with the lines of web.3), " +
+		"task waits has not been scheduled"
 	if !slices.Equal(got, []string{"from a"}) || status.Code(err) != codes.Unknown || status.Convert(err).Message() != want {
 		t.Errorf("the reader got %q, %v", got, err)
 	}

@@ -57,20 +57,31 @@ func (s *subscription) reportNode(v *store.View, from *source, state string) {
 	s.reportMissing(v, from.logs[first].context, "node "+strconv.Quote(name)+" "+state)
 }
 
+// unfinishedTasks lists the names of the node's tasks with lines that the reader may lack.
+func (from *source) unfinishedTasks() string {
+	names := map[string]bool{}
+	for _, l := range from.logs {
+		if l.unfinished() {
+			names[l.name] = true
+		}
+	}
+	return cmp.Or(strings.Join(slices.Sorted(maps.Keys(names)), ", "), "removed tasks")
+}
+
 func contextOf(t *swarmv1.Task) *swarmv1.LogContext {
 	return &swarmv1.LogContext{ServiceId: t.GetServiceId(), NodeId: t.GetNodeId(), TaskId: t.GetId()}
 }
 
-func removedEarly(taskID string) string {
-	return "task " + taskID + " was removed before its log was read to the end"
+func removedEarly(task string) string {
+	return "task " + task + " was removed before its log was read to the end"
 }
 
-// warning returns nil if no logs are missing. Its text is Docker's.
+// warning returns nil if no logs are missing. Its text is Docker's, with the names of the tasks added.
 func (s *subscription) warning() error {
 	reasons := slices.Clone(s.missing)
 	for id, from := range s.sources {
 		if from.lost {
-			reasons = append(reasons, "node "+id+" is not available")
+			reasons = append(reasons, "node "+id+" is not available (with the lines of "+from.unfinishedTasks()+")")
 		}
 	}
 	if len(reasons) == 0 {

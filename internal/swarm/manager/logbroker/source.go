@@ -48,6 +48,7 @@ type request struct {
 // taskLog is the state of one task's log.
 type taskLog struct {
 	context *swarmv1.LogContext
+	name    string
 	state   swarmv1.LogPosition_State
 	cursor  logcursor.Cursor
 	hidden  bool // the lines of the present request only set the position
@@ -183,7 +184,7 @@ func (from *source) receive(v *store.View, m *swarmv1.LogMessage) {
 	}
 	isNew, gap := l.cursor.Advance(m)
 	if gap {
-		text := fmt.Sprintf("lines of task %s may be missing: its node no longer has them", l.context.GetTaskId())
+		text := fmt.Sprintf("lines of task %s may be missing: its node no longer has them", l.name)
 		from.subscription.reportMissing(v, l.context, text)
 	}
 	if !isNew {
@@ -219,7 +220,7 @@ func (from *source) forgetRemoved(v *store.View, keep int) {
 		id := from.removed[0]
 		l := from.logs[id]
 		if l.unfinished() {
-			from.subscription.reportMissing(v, l.context, removedEarly(id))
+			from.subscription.reportMissing(v, l.context, removedEarly(l.name))
 		}
 		from.forget(l)
 		delete(from.logs, id)

@@ -90,7 +90,7 @@ func (s *subscription) addTask(t *swarmv1.Task, now time.Time) *source {
 		s.sources[t.GetNodeId()] = from
 	}
 	if from.logs[t.GetId()] == nil {
-		from.logs[t.GetId()] = &taskLog{context: contextOf(t)}
+		from.logs[t.GetId()] = &taskLog{context: contextOf(t), name: tasks.Name(t)}
 		s.changed.Notify()
 	}
 	return from
@@ -146,7 +146,7 @@ func (s *subscription) checkNode(v *store.View, from *source, now time.Time) (du
 	case !healthy && !from.lost:
 		from.lost, from.awaited = true, false
 		if s.follow {
-			s.reportNode(v, from, "is not available: its lines are missing until it returns")
+			s.reportNode(v, from, "is not available: the lines of "+from.unfinishedTasks()+" are missing until it returns")
 		} else {
 			from.cancelRequest(now)
 		}

@@ -35,6 +35,8 @@ type Request struct {
 // Event is the state of a one-off.
 type Event struct {
 	Name, TaskID string
+	// Node is the hostname of the task's node, once it has one.
+	Node string `json:",omitempty"`
 	// Waiting says why the container does not exist yet.
 	Waiting string `json:",omitempty"`
 	// Created is set once the client can attach to the container.
