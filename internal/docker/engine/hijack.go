@@ -7,7 +7,9 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 
+	"github.com/skep/skep/internal/docker/heartbeat"
 	"github.com/skep/skep/internal/docker/rawstream"
 )
 
@@ -46,7 +48,12 @@ func (e *Engine) hijack(ctx context.Context, r Request) (*Hijacked, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, err := e.dial(ctx)
+	dial := e.dial
+	if strings.HasSuffix(r.Path, "/forward") {
+		// A forwarded port has no exit status. Only heartbeats tell its end from a restart of the node's skep.
+		dial = func(ctx context.Context) (net.Conn, error) { return heartbeat.Dial(ctx, e.dial) }
+	}
+	conn, err := dial(ctx)
 	if err != nil {
 		return nil, e.callError(ctx, err)
 	}
