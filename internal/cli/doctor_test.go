@@ -50,8 +50,8 @@ func TestDoctor_failsExactlyIfThereAreFindings(t *testing.T) {
 		"no daemon":       {404, `{"message":"page not found"}`, "not that of skep daemon"},
 		"a refusal":       {403, `{"message":"denied by a plugin"}`, "denied by a plugin"},
 		"a frozen daemon": {0, "", "does not answer"},
-		"half a report":   {200, `{"Findings":[`, "invalid"},
-		"another object":  {200, `{}`, "invalid"},
+		"half a report":   {200, `{"Findings":[`, "no report"},
+		"another object":  {200, `{}`, "no report"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			wantCode := min(len(c.cause), 1)

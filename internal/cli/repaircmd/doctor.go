@@ -7,14 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"text/tabwriter"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/model/finding"
 )
@@ -23,10 +24,9 @@ import (
 const doctorTimeout = 20 * time.Second
 
 func newSwarmDoctorCommand() *cobra.Command {
-	var api command.APIFlags
 	var asJSON bool
 	var timeout time.Duration
-	cmd := &cobra.Command{
+	cmd := command.WithClient(&cobra.Command{
 		Use:   "doctor [flags]",
 		Short: "Find what is wrong with a swarm",
 		Long: `Find what is wrong with a swarm.
@@ -37,79 +37,51 @@ certificates, clocks, disks, engines, versions, identities, replicas and backups
 nothing.
 
 Each fault has a cause and a remedy. The exit status is 1 if there is a fault. Advice, and
-what could not be checked, are listed too, but do not change the status.
-
-` + command.APIHelp,
+what could not be checked, are listed too, but do not change the status.`,
 		Example: `  skep doctor
   skep doctor --json`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			daemon, err := api.Extensions()
-			if err != nil {
-				return err
-			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
-			defer cancel()
-			report := examine(ctx, daemon)
-			if asJSON {
-				err = json.NewEncoder(cmd.OutOrStdout()).Encode(report)
-			} else {
-				err = printDiagnosis(cmd.OutOrStdout(), report)
-			}
-			switch n := len(report.Findings); {
-			case err != nil || n == 0:
-				return err
-			case n == 1:
-				return errors.New("1 fault found")
-			default:
-				return fmt.Errorf("%d faults found", n)
-			}
-		},
-	}
-	flags := cmd.Flags()
-	api.Add(flags)
-	flags.BoolVar(&asJSON, "json", false, "print the report as one JSON object")
-	flags.DurationVar(&timeout, "timeout", doctorTimeout, "`DURATION` to wait for the daemon's report")
+	}, func(cmd *cobra.Command, daemon *skepclient.Client, _ []string) (err error) {
+		ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+		defer cancel()
+		report := examine(ctx, daemon)
+		if asJSON {
+			err = json.NewEncoder(cmd.OutOrStdout()).Encode(report)
+		} else {
+			err = printDiagnosis(cmd.OutOrStdout(), report)
+		}
+		switch n := len(report.Findings); {
+		case err != nil || n == 0:
+			return err
+		case n == 1:
+			return errors.New("1 fault found")
+		default:
+			return fmt.Errorf("%d faults found", n)
+		}
+	})
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the report as one JSON object")
+	cmd.Flags().DurationVar(&timeout, "timeout", doctorTimeout, "`DURATION` to wait for the daemon's report")
 	return cmd
 }
 
 // examine returns the daemon's report. If there is none, the reason is the only finding.
-func examine(ctx context.Context, daemon *command.ExtensionClient) doctor.Report {
-	failed := func(remedy, format string, args ...any) doctor.Report {
-		return doctor.Report{
-			Findings: []finding.Finding{{Check: finding.Node, Cause: fmt.Sprintf(format, args...), Remedy: remedy}},
-			Notes:    []finding.Finding{}, Unchecked: []finding.Finding{}, Nodes: []doctor.NodeSummary{},
-		}
+func examine(ctx context.Context, daemon *skepclient.Client) doctor.Report {
+	report, err := daemon.Doctor(ctx)
+	cause := fmt.Sprintf("The daemon has sent no report: %v.", err)
+	remedy := "Run systemctl status skep-daemon on that machine, and restart skep if it hangs."
+	switch {
+	case err == nil:
+		return report
+	case errors.Is(err, skepclient.ErrTooOld), errdefs.IsNotFound(err):
+		cause = fmt.Sprintf("The API at %s is not that of skep daemon, or of an earlier release.", daemon)
+		remedy = "Set --host to the address of skep daemon, or upgrade it."
+	case errdefs.IsPermissionDenied(err):
+		remedy = "Nothing was examined: run skep doctor as an admin."
 	}
-	const restart = "Run systemctl status skep-daemon on that machine, and restart skep if it hangs."
-	resp, err := daemon.Send(ctx, http.MethodGet, doctor.ReportPath, nil)
-	if err != nil {
-		return failed(restart, "The daemon at %s does not answer: %v.", daemon.Endpoint, err)
+	return doctor.Report{
+		Findings: []finding.Finding{{Check: finding.Node, Cause: cause, Remedy: remedy}},
+		Notes:    []finding.Finding{}, Unchecked: []finding.Finding{}, Nodes: []doctor.NodeSummary{},
 	}
-	defer resp.Body.Close()
-	body := json.NewDecoder(io.LimitReader(resp.Body, maxReport))
-	if resp.StatusCode == http.StatusNotFound {
-		return failed("Set --host to the address of skep daemon, or upgrade it.",
-			"The API at %s is not that of skep daemon, or of an earlier release.", daemon.Endpoint)
-	}
-	if resp.StatusCode != http.StatusOK {
-		var refusal struct{ Message string }
-		_ = body.Decode(&refusal) // the status is enough
-		remedy := "Read the log of skep on that machine."
-		if resp.StatusCode == http.StatusForbidden {
-			remedy = "Nothing was examined: run skep doctor as an admin."
-		}
-		return failed(remedy,
-			"The daemon at %s refuses the examination: %s.", daemon.Endpoint, cmp.Or(refusal.Message, resp.Status))
-	}
-	var report doctor.Report
-	if err := body.Decode(&report); err != nil {
-		return failed(restart, "The report of the daemon at %s is invalid: %v.", daemon.Endpoint, err)
-	}
-	if len(report.Nodes) == 0 { // any JSON object would pass as a report without faults
-		return failed(restart, "The report of the daemon at %s is invalid: it has no nodes.", daemon.Endpoint)
-	}
-	return report
 }
 
 func printDiagnosis(out io.Writer, r doctor.Report) error {

@@ -2,19 +2,15 @@ package repaircmd
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/network"
 )
 
@@ -26,77 +22,31 @@ func newNetCommand() *cobra.Command {
 }
 
 func newDoctorCommand() *cobra.Command {
-	var api command.APIFlags
 	var node string
 	var mend bool
-	cmd := &cobra.Command{
+	cmd := command.WithClient(&cobra.Command{
 		Use:   "doctor [flags]",
 		Short: "Check the networks of a node",
 		Long: `Check the networks of a node.
 
 The command compares the node's view of its networks with the managers' state and with
 the kernel's configuration, and sends packets through its tunnels. The exit status is 1
-if there is a problem.
-
-` + command.APIHelp,
+if there is a problem.`,
 		Example: `  skep net doctor
   skep net doctor --node n3
   skep net doctor --mend`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			daemon, err := api.Extensions()
-			if err != nil {
-				return err
-			}
-			report, err := askDoctor(cmd.Context(), daemon, node, mend)
-			if err != nil {
-				return err
-			}
-			return printReport(cmd.OutOrStdout(), report)
-		},
-	}
-	flags := cmd.Flags()
-	api.Add(flags)
-	flags.StringVar(&node, "node", "", "name or ID of a `NODE` to check through the manager at --host (default: the node at --host)")
-	flags.BoolVar(&mend, "mend", false, "repair differences in the kernel's configuration")
+	}, func(cmd *cobra.Command, daemon *skepclient.Client, _ []string) error {
+		report, err := daemon.NetworkReport(cmd.Context(), node, mend)
+		if err != nil {
+			return err
+		}
+		return printReport(cmd.OutOrStdout(), &report)
+	})
+	cmd.Flags().StringVar(&node, "node", "", "name or ID of a `NODE` to check through the manager at --host (default: the node at --host)")
+	cmd.Flags().BoolVar(&mend, "mend", false, "repair differences in the kernel's configuration")
 	return cmd
 }
-
-func askDoctor(ctx context.Context, daemon *command.ExtensionClient, node string, mend bool) (*network.Report, error) {
-	const path = "/skep/networks"
-	host, method, query := daemon.Endpoint, http.MethodGet, url.Values{}
-	if node != "" {
-		query.Set("node", node)
-	}
-	if mend {
-		method = http.MethodPost
-		query.Set("mend", "1")
-	}
-	resp, err := daemon.Send(ctx, method, path, query)
-	if err == nil && mend && resp.StatusCode == http.StatusNotFound { // earlier releases mend with GET
-		resp.Body.Close()
-		resp, err = daemon.Send(ctx, http.MethodGet, path, query)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("skep daemon does not answer at %s: start it there, or set --host: %w", host, err)
-	}
-	defer resp.Body.Close()
-	body := io.LimitReader(resp.Body, maxReport)
-	if resp.StatusCode != http.StatusOK {
-		var refusal struct{ Message string }
-		if json.NewDecoder(body).Decode(&refusal) != nil || refusal.Message == "page not found" {
-			return nil, fmt.Errorf("%s is not a skep daemon (%s): set --host to the address of one", host, resp.Status)
-		}
-		return nil, errors.New(refusal.Message)
-	}
-	report := &network.Report{}
-	if err := json.NewDecoder(body).Decode(report); err != nil {
-		return nil, fmt.Errorf("decode the node's response: %w", err)
-	}
-	return report, nil
-}
-
-const maxReport = 16 << 20 // bytes
 
 func printReport(out io.Writer, r *network.Report) error {
 	fmt.Fprintf(out, "node %s, tunnel address %s", cmp.Or(r.Node, "-"), r.Tunnel)

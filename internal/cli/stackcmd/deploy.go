@@ -26,7 +26,6 @@ import (
 const wouldChange = 2
 
 type deployFlags struct {
-	docker                       command.APIFlags
 	project                      composefile.Options
 	config                       deploy.Config
 	dryRun, json, yes, withLogin bool
@@ -58,7 +57,7 @@ Without STACK, the stack has the name of the project.
 		},
 	}
 	flags := cmd.Flags()
-	f.docker.Add(flags)
+	command.AddAPIFlags(cmd)
 	flags.StringArrayVarP(&f.project.Files, "file", "f", nil,
 		"Compose `FILE`, or - for the input; later ones override (default: $COMPOSE_FILE, then compose.yaml and its override)")
 	flags.StringArrayVar(&f.project.EnvFiles, "env-file", nil, "`FILE` with variables (default: .env)")
@@ -101,12 +100,17 @@ func (f *deployFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	endpoint, err := f.connect(out, project)
+	api, endpoint, err := command.Connect(cmd, os.Getenv)
 	if err != nil {
 		return err
 	}
-	defer f.config.API.Close()
-	f.config.Unattended = f.yes || !command.CanAsk(cmd)
+	defer api.Close()
+	if err := f.configure(cmd, api, endpoint); err != nil {
+		return err
+	}
+	f.config.Build = func(ctx context.Context, b *build.Build) error {
+		return b.Run(ctx, endpoint.Flags(), project.Environment, out)
+	}
 	d, err := deploy.Prepare(ctx, f.config, project)
 	if err != nil {
 		return err
@@ -155,24 +159,10 @@ func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment, endpoin
 	return err
 }
 
-// connect completes the configuration of the deployment.
-func (f *deployFlags) connect(out io.Writer, project *composefile.Project) (*dockerhost.Endpoint, error) {
-	endpoint, err := f.docker.Find(os.Getenv)
-	if err != nil {
-		return nil, err
-	}
-	if err := f.openLogins(endpoint); err != nil {
-		return nil, err
-	}
-	f.config.Progress = out
-	f.config.Build = func(ctx context.Context, b *build.Build) error {
-		return b.Run(ctx, endpoint.Flags(), project.Environment, out)
-	}
-	f.config.API, err = skepclient.Connect(endpoint)
-	return endpoint, err
-}
-
-func (f *deployFlags) openLogins(endpoint *dockerhost.Endpoint) error {
+// configure completes the configuration of a deploy or a rollback.
+func (f *deployFlags) configure(cmd *cobra.Command, api *skepclient.Client, endpoint *dockerhost.Endpoint) error {
+	f.config.API, f.config.Progress = api, cmd.OutOrStdout()
+	f.config.Unattended = f.yes || !command.CanAsk(cmd)
 	if !f.withLogin {
 		return nil
 	}

@@ -43,12 +43,12 @@ func runForward(cmd *cobra.Command, f *stackFlags, name, ports string) error {
 	if err != nil {
 		return err
 	}
-	defer c.Docker.Close()
+	defer c.Close()
 	service, err := c.service(name)
 	if err != nil {
 		return err
 	}
-	target := forward.Target{API: c.Docker, Service: service.Spec.Name, Port: remote}
+	target := forward.Target{API: c.Client, Service: service.Spec.Name, Port: remote}
 	if err := target.Check(cmd.Context()); err != nil {
 		return err
 	}

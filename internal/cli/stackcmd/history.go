@@ -36,12 +36,12 @@ returns to one of those. Without STACK, the stack is that of the project in this
 			if err != nil {
 				return err
 			}
-			defer c.Docker.Close()
+			defer c.Close()
 			name, err := c.stackName(args)
 			if err != nil {
 				return err
 			}
-			h, err := deploy.History(cmd.Context(), c.Docker, name)
+			h, err := deploy.History(cmd.Context(), c.Client, name)
 			switch {
 			case err != nil:
 				return err

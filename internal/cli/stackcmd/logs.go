@@ -2,12 +2,9 @@ package stackcmd
 
 import (
 	"bufio"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"os"
 	"slices"
 	"strconv"
@@ -19,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 )
 
@@ -65,46 +63,43 @@ func (f *logsFlags) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	defer c.Docker.Close()
+	defer c.Close()
 	query, err := c.selectLogs(args)
 	if err != nil {
 		return err
 	}
-	query.Set("follow", strconv.FormatBool(f.follow))
-	query.Set("since", since)
-	query.Set("tail", f.tail)
-	resp, err := c.Open(cmd.Context(), http.MethodGet, swarmapi.LogsPath, query, http.NoBody)
+	query.Follow, query.Since, query.Tail = f.follow, since, f.tail
+	lines, err := c.Logs(cmd.Context(), query)
 	if err != nil {
 		return err
 	}
-	defer resp.Body.Close()
+	defer lines.Close()
 	printer := &logPrinter{
 		out: bufio.NewWriter(cmd.OutOrStdout()), notices: cmd.ErrOrStderr(), timestamps: f.timestamps,
 		colored: !f.noColor && os.Getenv("NO_COLOR") == "" && volumetext.IsTerminal(cmd.OutOrStdout()),
 	}
 	printer.expect(c, query)
-	if err := printer.printAll(resp.Body); cmd.Context().Err() == nil {
+	if err := printer.printAll(lines); cmd.Context().Err() == nil {
 		return err
 	}
 	return nil // Ctrl+C is the usual end
 }
 
 // selectLogs returns the query for names. A name means a service if there is one, and otherwise a stack.
-func (c *stackClient) selectLogs(names []string) (url.Values, error) {
-	query := url.Values{}
+func (c *stackClient) selectLogs(names []string) (query skepclient.LogsOptions, _ error) {
 	if len(names) == 0 {
 		name, err := c.stackName(nil)
-		return url.Values{"stack": {name}}, err
+		return skepclient.LogsOptions{Stacks: []string{name}}, err
 	}
 	for _, name := range names {
 		service, err := c.service(name)
 		switch {
 		case err == nil:
-			query.Add("service", service.Spec.Name)
+			query.Services = append(query.Services, service.Spec.Name)
 		case slices.Contains(c.stackNames(), name):
-			query.Add("stack", name)
+			query.Stacks = append(query.Stacks, name)
 		default:
-			return nil, err
+			return query, err
 		}
 	}
 	return query, nil
@@ -138,14 +133,14 @@ type logPrinter struct {
 }
 
 // expect prepares the width and the colours for the services that a query has now.
-func (p *logPrinter) expect(c *stackClient, query url.Values) {
-	if stacks := query["stack"]; len(stacks) == 1 && !query.Has("service") {
-		p.prefix = stacks[0] + "_"
+func (p *logPrinter) expect(c *stackClient, query skepclient.LogsOptions) {
+	if len(query.Stacks) == 1 && len(query.Services) == 0 {
+		p.prefix = query.Stacks[0] + "_"
 	} else if c.stack != "" {
 		p.prefix = c.stack + "_"
 	}
 	for _, s := range c.services {
-		if slices.Contains(query["service"], s.Spec.Name) || slices.Contains(query["stack"], s.Spec.Labels[stack.Label]) {
+		if slices.Contains(query.Services, s.Spec.Name) || slices.Contains(query.Stacks, s.Spec.Labels[stack.Label]) {
 			p.services = append(p.services, s.Spec.Name)
 			p.width = max(p.width, len(strings.TrimPrefix(s.Spec.Name, p.prefix)+".1"))
 		}
@@ -153,18 +148,12 @@ func (p *logPrinter) expect(c *stackClient, query url.Values) {
 	slices.Sort(p.services)
 }
 
-func (p *logPrinter) printAll(body io.Reader) error {
-	lines := bufio.NewReader(body)
+func (p *logPrinter) printAll(lines *skepclient.Lines[swarmapi.LogLine]) error {
 	for {
-		var line swarmapi.LogLine
-		encoded, err := lines.ReadBytes('\n')
-		if errors.Is(err, io.EOF) && len(encoded) == 0 {
-			return nil
-		}
-		if err == nil {
-			err = json.Unmarshal(encoded, &line)
-		}
+		line, err := lines.Next()
 		switch {
+		case errors.Is(err, io.EOF):
+			return p.out.Flush()
 		case err != nil:
 			return errors.Join(fmt.Errorf("the log has broken off: %w; run the command again, with --since", err), p.out.Flush())
 		case line.Error != "":
@@ -175,7 +164,7 @@ func (p *logPrinter) printAll(body io.Reader) error {
 		default:
 			p.print(line)
 		}
-		if err == nil && lines.Buffered() == 0 {
+		if err == nil && lines.IsIdle() {
 			err = p.out.Flush()
 		}
 		if err != nil {

@@ -2,9 +2,17 @@ package stackcmd
 
 import (
 	"bufio"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/api/swarmapi"
 )
 
 func TestParseSince_readsWhatDockerDoes(t *testing.T) {
@@ -32,7 +40,7 @@ func TestLogPrinter_keepsReportsApartFromLines(t *testing.T) {
 	for end, wantErr := range map[string]string{"": "", `{"Error":"n2 is lost"}` + "\n": "n2 is lost", `{"Te`: "broken off"} {
 		var out, notices strings.Builder
 		p := &logPrinter{out: bufio.NewWriter(&out), notices: &notices, colored: true, prefix: "shop_"}
-		err := p.printAll(strings.NewReader(body + end))
+		err := p.printAll(logOf(t, body+end))
 		if (err == nil) != (wantErr == "") || err != nil && !strings.Contains(err.Error(), wantErr) {
 			t.Errorf("after %q: got %v, want %q", end, err, wantErr)
 		}
@@ -40,4 +48,21 @@ func TestLogPrinter_keepsReportsApartFromLines(t *testing.T) {
 			t.Errorf("after %q: got %q and the reports %q", end, out.String(), notices.String())
 		}
 	}
+}
+
+// logOf returns the log of a manager that sends body.
+func logOf(t *testing.T, body string) *skepclient.Lines[swarmapi.LogLine] {
+	t.Helper()
+	manager := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) }))
+	t.Cleanup(manager.Close)
+	docker, err := client.New(client.WithHost("tcp://" + manager.Listener.Addr().String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines, err := skepclient.New(docker).Logs(t.Context(), skepclient.LogsOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = lines.Close() })
+	return lines
 }

@@ -51,19 +51,17 @@ func (f *rollbackFlags) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	defer c.Docker.Close()
+	defer c.Close()
 	name, err := c.stackName(args)
 	if err != nil {
 		return err
 	}
-	if err := f.openLogins(c.Endpoint); err != nil {
+	if err := f.configure(cmd, c.Client, c.endpoint); err != nil {
 		return err
 	}
-	f.config.API, f.config.Progress = c.Docker, cmd.OutOrStdout()
-	f.config.Unattended = f.yes || !command.CanAsk(cmd)
 	d, err := deploy.PrepareRollback(cmd.Context(), f.config, name, f.to)
 	if err != nil {
 		return err
 	}
-	return f.carryOut(cmd, d, c.Endpoint)
+	return f.carryOut(cmd, d, c.endpoint)
 }

@@ -90,13 +90,13 @@ func (f *runFlags) run(cmd *cobra.Command, args []string) (code int, err error) 
 	if err != nil {
 		return 0, err
 	}
-	defer api.Docker.Close()
+	defer api.Close()
 	service, err := api.service(args[0])
 	if err != nil {
 		return 0, err
 	}
 	c := runclient.Client{
-		Docker: api.Docker, In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(),
+		Docker: api.Client, In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(),
 	}
 	f.request.Tty = !f.noTTY && c.HasTerminal()
 	return c.Run(cmd.Context(), service.Spec.Name, f.request)

@@ -16,6 +16,8 @@ import (
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/docker/dockerhost"
+	"github.com/skep/skep/internal/skepclient"
 )
 
 const (
@@ -33,19 +35,19 @@ the Compose file. Full names such as shop_web work everywhere.
 
 // stackFlags name the Docker API and the stack that a command works with.
 type stackFlags struct {
-	docker command.APIFlags
-	stack  string
+	stack string
 }
 
 func (f *stackFlags) add(cmd *cobra.Command) {
-	f.docker.Add(cmd.Flags())
+	command.AddAPIFlags(cmd)
 	cmd.Flags().StringVar(&f.stack, "stack", "", "`NAME` of the stack (default: that of the project in this directory)")
 	_ = cmd.RegisterFlagCompletionFunc("stack", f.completeStacks) // fails only for an unknown flag
 }
 
 // stackClient is a client of the API that knows the services of the swarm, and the stack of the command.
 type stackClient struct {
-	*command.ExtensionClient
+	*skepclient.Client
+	endpoint *dockerhost.Endpoint
 	// stack is empty outside of a project, and if projectErr says why its name is unknown.
 	stack      string
 	projectErr error
@@ -53,23 +55,19 @@ type stackClient struct {
 	services   []swarm.Service
 }
 
-// connect returns a client. The caller closes its field docker.
+// connect returns a client. The caller closes it.
 func (f *stackFlags) connect(cmd *cobra.Command) (*stackClient, error) {
-	endpoint, err := f.docker.Find(os.Getenv)
-	if err != nil {
-		return nil, err
-	}
-	api, err := command.NewExtensionClient(endpoint)
+	api, endpoint, err := command.Connect(cmd, os.Getenv)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), lookupTimeout)
 	defer cancel()
-	list, err := api.Docker.ServiceList(ctx, client.ServiceListOptions{})
+	list, err := api.ServiceList(ctx, client.ServiceListOptions{})
 	if err != nil {
-		return nil, errors.Join(err, api.Docker.Close())
+		return nil, errors.Join(err, api.Close())
 	}
-	c := &stackClient{ExtensionClient: api, stack: f.stack, services: list.Items}
+	c := &stackClient{Client: api, endpoint: endpoint, stack: f.stack, services: list.Items}
 	if c.stack == "" {
 		project, err := composefile.ReadOutline(ctx, os.Environ())
 		c.stack, c.profiles, c.projectErr = project.Name, project.Profiles, err
@@ -92,7 +90,7 @@ func (c *stackClient) stackName(args []string) (string, error) {
 	case name == "":
 		return "", fmt.Errorf("there is no compose.yaml here, so name a stack%s", choices(c.stackNames()))
 	case !slices.Contains(c.stackNames(), name):
-		return "", fmt.Errorf("there is no stack %s at %s%s", name, c.Endpoint, choices(c.stackNames()))
+		return "", fmt.Errorf("there is no stack %s at %s%s", name, c.endpoint, choices(c.stackNames()))
 	}
 	return name, nil
 }
@@ -110,10 +108,10 @@ func (c *stackClient) service(name string) (swarm.Service, error) {
 		}
 		if profile := c.profiles[name]; profile != "" {
 			return swarm.Service{}, fmt.Errorf("service %s has the profile %s, and is not deployed at %s: run skep deploy "+
-				"--profile %[2]s first; with scale: 0 in the file, it runs only for skep run", name, profile, c.Endpoint)
+				"--profile %[2]s first; with scale: 0 in the file, it runs only for skep run", name, profile, c.endpoint)
 		}
 	}
-	return swarm.Service{}, fmt.Errorf("there is no service %s at %s%s", name, c.Endpoint, choices(c.serviceNames()))
+	return swarm.Service{}, fmt.Errorf("there is no service %s at %s%s", name, c.endpoint, choices(c.serviceNames()))
 }
 
 func (c *stackClient) stackNames() []string {
@@ -175,6 +173,6 @@ func (f *stackFlags) complete(cmd *cobra.Command, names func(*stackClient) []str
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveError
 	}
-	defer c.Docker.Close()
+	defer c.Close()
 	return names(c), cobra.ShellCompDirectiveNoFileComp
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/composefile/composetest"
 	"github.com/skep/skep/internal/deploy/stack"
@@ -41,7 +40,7 @@ func TestService_namesTheProfileOfAServiceThatIsNotDeployed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &stackClient{ExtensionClient: &command.ExtensionClient{}, stack: "shop", profiles: project.Profiles, services: []swarm.Service{{}}}
+	c := &stackClient{stack: "shop", profiles: project.Profiles, services: []swarm.Service{{}}}
 	c.services[0].Spec.Name = "console" // of no stack
 	if _, err := c.service("console"); err == nil || !strings.Contains(err.Error(), "skep deploy --profile tools") {
 		t.Errorf("got %v", err)

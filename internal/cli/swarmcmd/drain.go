@@ -5,11 +5,8 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
-	"net/url"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -20,16 +17,16 @@ import (
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/manager/drain"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 func newDrainCommand() *cobra.Command {
-	var api command.APIFlags
 	var d nodeDrain
 	var shutdown bool
 	var timeout time.Duration
-	cmd := &cobra.Command{
+	cmd := command.WithClient(&cobra.Command{
 		Use:   "drain [flags] NODE",
 		Short: "Drain a node, and wait until its machine may be switched off",
 		Long: `Drain a node, and wait until its machine may be switched off; the exit status is 0 then.
@@ -37,9 +34,7 @@ func newDrainCommand() *cobra.Command {
 It changes nothing if the managers need the node for their majority, if the data of a
 replica cannot move, or if a task would not start again. The managers carry the drain
 out, so it continues if this command ends. Containers that are not tasks keep running.
-A reboot needs no drain.
-
-` + command.APIHelp,
+A reboot needs no drain.`,
 		Example: `  skep drain n2
   skep drain --keep-data n2`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -48,21 +43,16 @@ A reboot needs no drain.
 			}
 			return cobra.ExactArgs(1)(cmd, args)
 		},
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if d.daemon, err = api.Extensions(); err != nil {
-				return err
-			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
-			defer cancel()
-			if shutdown {
-				return d.daemon.Request(ctx, http.MethodPost, drain.Path, nil, nil)
-			}
-			d.name, d.out = args[0], cmd.OutOrStdout()
-			return d.run(ctx)
-		},
-	}
+	}, func(cmd *cobra.Command, daemon *skepclient.Client, args []string) error {
+		ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+		defer cancel()
+		if shutdown {
+			return daemon.DrainForShutdown(ctx)
+		}
+		d.daemon, d.name, d.out = daemon, args[0], cmd.OutOrStdout()
+		return d.run(ctx)
+	})
 	flags := cmd.Flags()
-	api.Add(flags)
 	flags.BoolVar(&d.keepData, "keep-data", false, "move no data: its replicas stop, and wait until the node is active")
 	flags.BoolVar(&d.force, "force", false, "accept the loss of the majority, of a task, or of a task's directory")
 	flags.DurationVar(&timeout, "timeout", 30*time.Minute, "`DURATION` after which the command fails")
@@ -76,7 +66,7 @@ const drainPollInterval = time.Second
 
 // nodeDrain is one run of skep drain.
 type nodeDrain struct {
-	daemon          *command.ExtensionClient
+	daemon          *skepclient.Client
 	name            string
 	keepData, force bool
 	out             io.Writer
@@ -104,14 +94,13 @@ func (d *nodeDrain) run(ctx context.Context) error {
 
 // begin drains the node if nothing blocks that, and returns its ID.
 func (d *nodeDrain) begin(ctx context.Context) (id string, err error) {
-	found, err := d.daemon.Docker.NodeInspect(ctx, d.name, client.NodeInspectOptions{})
+	found, err := d.daemon.NodeInspect(ctx, d.name, client.NodeInspectOptions{})
 	if err != nil {
 		return "", err
 	}
 	n := found.Node
-	var status drain.Status
-	query := url.Values{"losses": {"true"}, "volumes": {strconv.FormatBool(!d.keepData)}}
-	if err := d.daemon.Request(ctx, http.MethodGet, drain.Path+"/"+n.ID, query, &status); err != nil {
+	status, err := d.daemon.PlanDrain(ctx, n.ID, d.keepData)
+	if err != nil {
 		return "", err
 	}
 	if problems := d.problems(status.Risks, status.Immovable); problems != "" {
@@ -124,7 +113,7 @@ func (d *nodeDrain) begin(ctx context.Context) (id string, err error) {
 		labels[skeplabel.KeepData] = "true"
 	}
 	n.Spec.Availability, n.Spec.Labels = swarm.NodeAvailabilityDrain, labels
-	_, err = d.daemon.Docker.NodeUpdate(ctx, n.ID, client.NodeUpdateOptions{Version: n.Version, Spec: n.Spec})
+	_, err = d.daemon.NodeUpdate(ctx, n.ID, client.NodeUpdateOptions{Version: n.Version, Spec: n.Spec})
 	return n.ID, err
 }
 
@@ -134,11 +123,11 @@ func (d *nodeDrain) follow(ctx context.Context, id string) (drain.Status, error)
 	var last drain.Status
 	printed := map[string]bool{}
 	for backoff.Sleep(ctx, drainPollInterval) == nil {
-		var status drain.Status
-		switch err := d.daemon.Request(ctx, http.MethodGet, drain.Path+"/"+id, nil, &status); {
+		status, err := d.daemon.DrainStatus(ctx, id)
+		switch {
 		case ctx.Err() != nil:
 			continue
-		case isFinal(err):
+		case skepclient.IsFinal(err):
 			return status, err
 		case err != nil:
 			status.Moving = []string{err.Error()}

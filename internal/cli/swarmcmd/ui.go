@@ -14,14 +14,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
-	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/ui"
 	"github.com/skep/skep/internal/ui/browser"
 )
 
 func newUICommand() *cobra.Command {
 	config := ui.Config{}
-	var docker command.APIFlags
 	var listen, passwordFile string
 	var port uint16
 	var noBrowser bool
@@ -51,11 +49,11 @@ Only this machine can open the page, with the link that the command prints.`,
 			if config.Logger, err = command.NewLogger(cmd); err != nil {
 				return err
 			}
-			return runUI(cmd, config, docker, !noBrowser)
+			return runUI(cmd, config, !noBrowser)
 		},
 	}
 	flags := cmd.Flags()
-	docker.Add(flags)
+	command.AddAPIFlags(cmd)
 	flags.BoolVar(&config.ReadOnly, "read-only", false, "forbid changes and terminals")
 	flags.BoolVar(&noBrowser, "no-browser", false, "only print the link")
 	flags.Uint16Var(&port, "port", 0, "`PORT` of the page (default: a free one)")
@@ -77,15 +75,13 @@ func listenAddress(listen string, port uint16) (string, error) {
 	return net.JoinHostPort(strings.Trim(listen, "[]"), strconv.Itoa(int(port))), nil
 }
 
-func runUI(cmd *cobra.Command, config ui.Config, docker command.APIFlags, open bool) error {
-	endpoint, err := docker.Find(os.Getenv)
+func runUI(cmd *cobra.Command, config ui.Config, open bool) error {
+	api, endpoint, err := command.Connect(cmd, os.Getenv)
 	if err != nil {
 		return err
 	}
-	if config.API, err = skepclient.Connect(endpoint); err != nil {
-		return err
-	}
-	defer config.API.Close()
+	defer api.Close()
+	config.API = api
 	logrus.SetOutput(io.Discard) // the warnings of compose-go quote pasted files and variables
 	out := cmd.OutOrStdout()
 	config.NewLink = func(link string) { fmt.Fprintf(out, "For another browser: %s\n", link) }

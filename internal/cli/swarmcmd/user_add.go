@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,13 +15,13 @@ import (
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/lib/durable"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/users"
 )
 
 // userAddFlags are the unparsed flags of `skep user add`.
 type userAddFlags struct {
-	api                     command.APIFlags
 	role, expires           string
 	stacks, networks, ports []string
 	address, uid, output    string
@@ -31,7 +30,7 @@ type userAddFlags struct {
 
 func newUserAddCommand() *cobra.Command {
 	var f userAddFlags
-	cmd := &cobra.Command{
+	cmd := command.WithClient(&cobra.Command{
 		Use:   "add [flags] NAME",
 		Short: "Add a user, and write a file for docker context import",
 		Long: `Add a user, and write a file for docker context import.
@@ -41,30 +40,22 @@ works with managers that run skep daemon --user-listen. With --uid, the user is 
 on the manager instead, needs no file, and connects to the socket of --user-socket.
 
 To renew a certificate or change a grant, repeat the command with --replace and the whole
-grant. The former file then stops working.
-
-` + command.APIHelp,
+grant. The former file then stops working.`,
 		Example: `  skep user add ci --role deployer --stack shop --network proxy --ports 8000-8099 -o ci.zip
   docker context import prod ci.zip
   skep user add ana --role viewer --uid ana`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			req, err := f.request(args[0], cmd.Flags().Changed)
-			if err != nil {
-				return err
-			}
-			manager, err := connectUsers(&f.api)
-			if err != nil {
-				return err
-			}
-			if req.Account != "" {
-				return addAccount(cmd, manager, req)
-			}
-			return addWithCertificate(cmd, manager, req, f.output)
-		},
-	}
+	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+		req, err := f.request(args[0], cmd.Flags().Changed)
+		if err != nil {
+			return err
+		}
+		if req.Account != "" {
+			return addAccount(cmd, manager, req)
+		}
+		return addWithCertificate(cmd, manager, req, f.output)
+	})
 	flags := cmd.Flags()
-	f.api.Add(flags)
 	flags.StringVar(&f.role, "role", "", "`ROLE` of the user: viewer, deployer or admin (required)")
 	flags.StringSliceVar(&f.stacks, "stack", nil,
 		"`NAME` of a stack that the role applies to; can be repeated (default for viewers: all)")
@@ -134,9 +125,9 @@ func parseLifetime(text string) (time.Duration, error) {
 	return lifetime, nil
 }
 
-func addAccount(cmd *cobra.Command, manager userClient, req *users.AddRequest) error {
-	var added users.Status
-	if err := manager.call(cmd.Context(), http.MethodPost, "", req, &added); err != nil {
+func addAccount(cmd *cobra.Command, manager *skepclient.Client, req *users.AddRequest) error {
+	added, err := manager.AddUser(cmd.Context(), req)
+	if err != nil {
 		return err
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "Added the %s %s (expires: %s). The account %s connects with one of:\n"+
@@ -147,7 +138,7 @@ func addAccount(cmd *cobra.Command, manager userClient, req *users.AddRequest) e
 }
 
 // addWithCertificate stores the user only after its file is written. path is empty for standard output.
-func addWithCertificate(cmd *cobra.Command, manager userClient, req *users.AddRequest, path string) error {
+func addWithCertificate(cmd *cobra.Command, manager *skepclient.Client, req *users.AddRequest, path string) error {
 	out, err := openKeyOutput(cmd.OutOrStdout(), path, req.Replace)
 	if err != nil {
 		return err
@@ -158,8 +149,8 @@ func addWithCertificate(cmd *cobra.Command, manager userClient, req *users.AddRe
 		return err
 	}
 	req.CertificateRequest = request
-	var issued users.Issued
-	if err := manager.call(cmd.Context(), http.MethodPost, "/"+req.Name+"/certificate", req, &issued); err != nil {
+	issued, err := manager.IssueCertificate(cmd.Context(), req)
+	if err != nil {
 		return err
 	}
 	content, err := users.ContextFile(req.Name, &issued, key)
@@ -170,8 +161,8 @@ func addWithCertificate(cmd *cobra.Command, manager userClient, req *users.AddRe
 		return fmt.Errorf("write the file of %s; no user was changed: %w", req.Name, err)
 	}
 	req.CertificateRequest, req.Certificate = nil, issued.Certificate
-	var added users.Status
-	if err := manager.call(cmd.Context(), http.MethodPost, "", req, &added); err != nil {
+	added, err := manager.AddUser(cmd.Context(), req)
+	if err != nil {
 		return fmt.Errorf("store the user; run the command again, with --replace if skep user ls shows it: %w", err)
 	}
 	if err := out.commit(); err != nil {

@@ -3,7 +3,6 @@ package swarmcmd
 import (
 	"errors"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,8 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/cli/command"
-	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/users"
 )
@@ -28,7 +25,7 @@ func addScripted(t *testing.T, script *scriptedManager, stdout io.Writer, path s
 	cmd.SetContext(t.Context())
 	cmd.SetOut(stdout)
 	cmd.SetErr(io.Discard)
-	manager := userClient{&command.ExtensionClient{Endpoint: &dockerhost.Endpoint{}, HTTP: &http.Client{Transport: script}}}
+	manager := script.connect(t)
 	return addWithCertificate(cmd, manager, &users.AddRequest{User: access.User{Name: "ci"}}, path)
 }
 

@@ -4,16 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
-	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 func newVolumeCommand() *cobra.Command {
@@ -25,8 +22,7 @@ func newVolumeCommand() *cobra.Command {
 }
 
 func newVolumeUseCommand() *cobra.Command {
-	var api command.APIFlags
-	cmd := &cobra.Command{
+	return command.WithClient(&cobra.Command{
 		Use:   "use [flags] NAME NODE",
 		Short: "Make the copy of a volume on a node the current one",
 		Long: `Make the copy of a volume on a node the current one.
@@ -36,29 +32,19 @@ go back to an older copy. Tasks that mount the volume then run on NODE, which is
 hostname or an ID. No file is copied or deleted: the copy that was current stays as an
 older one. The command is refused while a task writes to that copy.
 
-NAME may be the absolute path of a directory.
-
-` + command.APIHelp,
+NAME may be the absolute path of a directory.`,
 		Example: `  skep volume use shop_db n2
   skep volume use /srv/uploads n2`,
-		Args: cobra.ExactArgs(2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			manager, err := connectVolumes(&api)
-			if err != nil {
-				return err
-			}
-			return useVolume(cmd.Context(), manager, args[0], args[1], cmd.OutOrStdout())
-		},
-	}
-	api.Add(cmd.Flags())
-	return cmd
+		Args: volumeFirst(2),
+	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+		return useVolume(cmd.Context(), manager, args[0], args[1], cmd.OutOrStdout())
+	})
 }
 
-func useVolume(ctx context.Context, manager volumeClient, name, node string, out io.Writer) error {
-	var before volumestatus.Volume
-	_ = manager.call(ctx, http.MethodGet, "/"+name, nil, &before) // without a record, it has no standby
-	var resp volumestatus.UseResponse
-	if err := manager.post(ctx, name, "use", url.Values{"node": {node}}, &resp); err != nil {
+func useVolume(ctx context.Context, manager *skepclient.Client, name, node string, out io.Writer) error {
+	before, _ := manager.Volume(ctx, name) // without a record, it has no standby
+	resp, err := manager.UseVolume(ctx, name, node, "")
+	if err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "The copy of %s on %s is the current one. Tasks that mount it run there.\n", name, node)
@@ -76,8 +62,7 @@ func useVolume(ctx context.Context, manager volumeClient, name, node string, out
 }
 
 func newVolumeGiveUpCommand() *cobra.Command {
-	var api command.APIFlags
-	cmd := &cobra.Command{
+	return command.WithClient(&cobra.Command{
 		Use:   "give-up [flags] NAME...",
 		Short: "Let a service start without the data of a volume",
 		Long: `Let a service start without the data of a volume.
@@ -88,62 +73,35 @@ returns, its copy is an older one, and skep volume use makes it current again. T
 command is refused while a task writes to the volume.
 
 NAME may be the absolute path of a directory. Its next task needs a node on which that
-directory is empty.
-
-` + command.APIHelp,
+directory is empty.`,
 		Example: `  skep volume give-up shop_db`,
-		Args:    cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			manager, err := connectVolumes(&api)
-			if err != nil {
+		Args:    cobra.MatchAll(cobra.MinimumNArgs(1), allVolumes),
+	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+		for _, name := range args {
+			if err := manager.GiveUpVolume(cmd.Context(), name); err != nil {
 				return err
 			}
-			for _, name := range args {
-				if err := manager.post(cmd.Context(), name, "give-up", nil, nil); err != nil {
-					return err
-				}
-				fmt.Fprintf(cmd.OutOrStdout(), "Gave up the volume %s. The next task that mounts it starts with an "+
-					"empty volume.\nNo file was deleted. To go back to a copy: skep volume use %[1]s NODE\n", name)
-			}
-			return nil
-		},
+			fmt.Fprintf(cmd.OutOrStdout(), "Gave up the volume %s. The next task that mounts it starts with an "+
+				"empty volume.\nNo file was deleted. To go back to a copy: skep volume use %[1]s NODE\n", name)
+		}
+		return nil
+	})
+}
+
+// allVolumes checks that all arguments can be names of volumes. Other names would lead to another route.
+func allVolumes(_ *cobra.Command, args []string) error {
+	for _, name := range args {
+		if name == "" || strings.Index(name, "/") > 0 {
+			return fmt.Errorf("%q is not the name of a volume: give the name without a node, or the absolute path of a "+
+				"directory, as skep volume ls shows it", name)
+		}
 	}
-	api.Add(cmd.Flags())
-	return cmd
+	return nil
 }
 
-const (
-	// volumeRequestTimeout is longer than a manager waits for the leader.
-	volumeRequestTimeout = 30 * time.Second
-)
-
-// volumeClient sends the requests below volumestatus.Path.
-type volumeClient struct{ *command.ExtensionClient }
-
-func connectVolumes(f *command.APIFlags) (volumeClient, error) {
-	client, err := f.Extensions()
-	return volumeClient{client}, err
-}
-
-// post sends a command for a volume.
-func (c volumeClient) post(ctx context.Context, name, command string, query url.Values, result any) error {
-	if _, err := volumeRoute(name, ""); err != nil {
-		return err
-	}
-	return c.call(ctx, http.MethodPost, "/"+name+"/"+command, query, result)
-}
-
-func volumeRoute(name, suffix string) (string, error) {
-	if name == "" || strings.Index(name, "/") > 0 {
-		return "", fmt.Errorf("%q is not the name of a volume: give the name without a node, or the absolute path of a "+
-			"directory, as skep volume ls shows it", name)
-	}
-	return volumestatus.Path + "/" + name + suffix, nil
-}
-
-// call is request for a route below those of volumes.
-func (c volumeClient) call(ctx context.Context, method, path string, query url.Values, result any) error {
-	ctx, cancel := context.WithTimeout(ctx, volumeRequestTimeout)
-	defer cancel()
-	return c.Request(ctx, method, volumestatus.Path+path, query, result)
+// volumeFirst accepts n arguments, of which the first is a volume.
+func volumeFirst(n int) cobra.PositionalArgs {
+	return cobra.MatchAll(cobra.ExactArgs(n), func(cmd *cobra.Command, args []string) error {
+		return allVolumes(cmd, args[:1])
+	})
 }

@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,14 +14,14 @@ import (
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 func newVolumeMoveCommand() *cobra.Command {
-	var api command.APIFlags
 	var move volumeMove
 	var cancel bool
-	cmd := &cobra.Command{
+	cmd := command.WithClient(&cobra.Command{
 		Use:   "move [flags] NAME NODE",
 		Short: "Move a volume and its service to another node",
 		Long: `Move a volume and its service to another node.
@@ -36,33 +33,25 @@ The source stays as an older copy until you remove it. Directories are not moved
 their services, export them, and import them with --node.
 
 The managers carry the move out, so it continues if this command is interrupted. Run the
-command again to follow it.
-
-` + command.APIHelp,
+command again to follow it.`,
 		Example: `  skep volume move shop_db n2
   skep volume move --detach shop_db n2
   skep volume move --cancel shop_db`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cancel {
-				return cobra.ExactArgs(1)(cmd, args)
+				return volumeFirst(1)(cmd, args)
 			}
-			return cobra.ExactArgs(2)(cmd, args)
+			return volumeFirst(2)(cmd, args)
 		},
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			move.name, move.out = args[0], cmd.OutOrStdout()
-			move.manager, err = connectVolumes(&api)
-			if err != nil {
-				return err
-			}
-			if cancel {
-				return move.cancel(cmd.Context())
-			}
-			move.node = args[1]
-			return move.run(cmd.Context())
-		},
-	}
+	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+		move.manager, move.name, move.out = manager, args[0], cmd.OutOrStdout()
+		if cancel {
+			return move.cancel(cmd.Context())
+		}
+		move.node = args[1]
+		return move.run(cmd.Context())
+	})
 	flags := cmd.Flags()
-	api.Add(flags)
 	flags.BoolVarP(&move.detach, "detach", "d", false, "start the move and exit")
 	flags.BoolVar(&move.replace, "replace", false, "delete the data of a volume of this name on NODE, if it has any")
 	flags.BoolVar(&cancel, "cancel", false, "undo the move of NAME that is in progress; takes no NODE")
@@ -81,14 +70,14 @@ const (
 
 // volumeMove is one run of skep volume move.
 type volumeMove struct {
-	manager         volumeClient
+	manager         *skepclient.Client
 	name, node      string
 	detach, replace bool
 	out             io.Writer
 }
 
 func (m *volumeMove) cancel(ctx context.Context) error {
-	if err := m.manager.post(ctx, m.name, "cancel-move", nil, nil); err != nil {
+	if err := m.manager.CancelMove(ctx, m.name); err != nil {
 		return err
 	}
 	fmt.Fprintf(m.out, "Canceled the move of %s. The data stays where it was.\n", m.name)
@@ -97,9 +86,8 @@ func (m *volumeMove) cancel(ctx context.Context) error {
 }
 
 func (m *volumeMove) run(ctx context.Context) error {
-	var started volumestatus.MoveResponse
-	query := url.Values{"node": {m.node}, "replace": {strconv.FormatBool(m.replace)}}
-	if err := m.manager.post(ctx, m.name, "move", query, &started); err != nil {
+	started, err := m.manager.MoveVolume(ctx, m.name, m.node, m.replace)
+	if err != nil {
 		return err
 	}
 	if started.ID == "" {
@@ -142,12 +130,11 @@ func (m *volumeMove) follow(ctx context.Context, id string) (*volumestatus.Volum
 	defer progress.ClearBar()
 	answered := time.Now()
 	for {
-		var v volumestatus.Volume
-		err := m.manager.call(ctx, http.MethodGet, "/"+m.name, nil, &v)
+		v, err := m.manager.Volume(ctx, m.name)
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
-		case err != nil && (isFinal(err) || time.Since(answered) > managerPatience):
+		case err != nil && (skepclient.IsFinal(err) || time.Since(answered) > managerPatience):
 			return nil, fmt.Errorf("cannot follow the move, which may continue (see skep volume ls): %w", err)
 		case err != nil:
 			progress.ShowOutage(err)
@@ -163,12 +150,6 @@ func (m *volumeMove) follow(ctx context.Context, id string) (*volumestatus.Volum
 			return nil, err
 		}
 	}
-}
-
-// isFinal reports whether a request would fail again after an election or a restart of the manager.
-func isFinal(err error) bool {
-	var refusal *command.RefusalError
-	return errors.As(err, &refusal) && refusal.Status < http.StatusInternalServerError
 }
 
 func (m *volumeMove) printResult(result *volumestatus.MoveResult, names []string) {

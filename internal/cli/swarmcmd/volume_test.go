@@ -1,35 +1,54 @@
 package swarmcmd
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/skep/skep/internal/cli/command"
-	"github.com/skep/skep/internal/docker/dockerhost"
+	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/skepclient"
 )
 
 // scriptedManager returns its responses in order, and repeats the last one. Each is a status and a body, or
 // empty for a failed connection.
 type scriptedManager []string
 
-func (s *scriptedManager) RoundTrip(*http.Request) (*http.Response, error) {
-	code, body, _ := strings.Cut((*s)[0], " ")
+// connect returns a client that gets one response on each connection.
+func (s *scriptedManager) connect(t *testing.T) *skepclient.Client {
+	t.Helper()
+	docker, err := client.New(client.WithHost("tcp://scripted.invalid:1"), client.WithDialContext(s.dial))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return skepclient.New(docker)
+}
+
+func (s *scriptedManager) dial(context.Context, string, string) (net.Conn, error) {
+	status, body, _ := strings.Cut((*s)[0], " ")
 	if len(*s) > 1 {
 		*s = (*s)[1:]
 	}
-	status, err := strconv.Atoi(code)
-	if err != nil {
+	if status == "" {
 		return nil, errors.New("connection refused")
 	}
-	return &http.Response{StatusCode: status, Status: code, Body: io.NopCloser(strings.NewReader(body))}, nil
+	near, far := net.Pipe()
+	go func() {
+		defer far.Close()
+		if r, err := http.ReadRequest(bufio.NewReader(far)); err == nil {
+			_, _ = io.Copy(io.Discard, r.Body)
+			fmt.Fprintf(far, "HTTP/1.0 %s\r\nContent-Type: application/json\r\n\r\n%s", status, body)
+		}
+	}()
+	return near, nil
 }
 
 func TestVolumeMove_followsTheMoveToItsEnd(t *testing.T) {
@@ -67,15 +86,14 @@ The older copy stays on n1. To remove it: docker volume rm n1/db n1/wal
 		"interrupted":          {script: []string{started, moving("copying", 1)}, out: "--cancel db", err: "status 130"},
 		"manager gone":         {script: []string{started, ""}, err: "cannot follow"},
 		"denied":               {script: []string{started, `403 {"message":"no"}`, ended("m", "n1", "")}, err: "): no"},
-		"older manager":        {script: []string{`404 {"message":"page not found"}`}, err: "its skep is too old"},
+		"older manager":        {script: []string{`404 {"message":"page not found"}`}, err: "too old"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, interrupt := context.WithTimeout(t.Context(), time.Hour)
 				defer interrupt()
 				var out strings.Builder
-				client := &command.ExtensionClient{Endpoint: &dockerhost.Endpoint{}, HTTP: &http.Client{Transport: &c.script}}
-				move := volumeMove{manager: volumeClient{client}, name: "db", node: "n2", detach: c.detach, out: &out}
+				move := volumeMove{manager: c.script.connect(t), name: "db", node: "n2", detach: c.detach, out: &out}
 				err := move.run(ctx)
 				if (err == nil) != (c.err == "") || !strings.Contains(fmt.Sprint(err), c.err) {
 					t.Errorf("got the error %v, want %q", err, c.err)
@@ -92,7 +110,7 @@ func TestVolumeUse_warnsOfAStandbyThatItPassesOver(t *testing.T) {
 	const volume = `200 {"Current":{"Node":{"Hostname":"n1"}},"Standby":{"Time":"2027-01-01T09:35:02Z"}}`
 	for node, warns := range map[string]bool{"n1": false, "n2": true} {
 		script := scriptedManager{volume, `200 {"Verified":true}`}
-		manager := volumeClient{&command.ExtensionClient{Endpoint: &dockerhost.Endpoint{}, HTTP: &http.Client{Transport: &script}}}
+		manager := script.connect(t)
 		var out strings.Builder
 		err := useVolume(t.Context(), manager, "db", node, &out)
 		if err != nil || strings.Contains(out.String(), "db.older-20270101-093502") != warns {
