@@ -65,7 +65,7 @@ func doDailyWork(t *testing.T, c *cluster, b *browser) {
 	b.picture(t, "environment")
 	b.save(t, "Save")
 	b.press(t, "Limits")
-	b.wantText(t, "dialog[open]", "Not reserved by other services")
+	b.wantText(t, "dialog[open]", "Available nodes that meet its constraints")
 	b.fill(t, "Memory reservation", "16m")
 	b.picture(t, "limits")
 	b.save(t, "Save")

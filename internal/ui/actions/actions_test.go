@@ -68,15 +68,6 @@ func objects() map[string]any {
 	}
 }
 
-func TestDrain_saysWhatMovesAndWhatStaysBehind(t *testing.T) {
-	p := newPage(t, testView(), objects(), false)
-	wantText(t, p.get("/actions/node/node2/drain"), "Drain n2", "2 tasks stop and are replaced on other nodes.",
-		"db runs only here, and is interrupted until new tasks run.", "No other node can take tasks of db now", "data of db", "1 container outside of services keeps running.")
-	if len(p.docker.calls) > 0 {
-		t.Errorf("GET has changed something: %q", p.docker.calls)
-	}
-}
-
 func TestDrain_storesTheNodeWithItsVersionAndReturns(t *testing.T) {
 	p := newPage(t, testView(), objects(), false)
 	w := p.submit("/actions/node/node2/drain")
@@ -92,9 +83,9 @@ func TestDrain_storesTheNodeWithItsVersionAndReturns(t *testing.T) {
 	}
 }
 
-func TestScale_saysWhereThereIsRoom(t *testing.T) {
+func TestScale_storesTheReplicas(t *testing.T) {
 	p := newPage(t, testView(), objects(), false)
-	wantText(t, p.get("/actions/service/web1/scale"), "web has 3 replicas now.", "There is room for 8 more: 6 on n1 and 2 on n2.", "Each task reserves 0.5 CPUs.")
+	wantText(t, p.get("/actions/service/web1/scale"), "web has 3 replicas now.")
 	w := p.submit("/actions/service/web1/scale", "replicas", "5")
 	var spec swarm.ServiceSpec
 	if err := json.Unmarshal(p.docker.body, &spec); err != nil || w.Code != http.StatusSeeOther || *spec.Mode.Replicated.Replicas != 5 {

@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -140,6 +141,7 @@ func TestEdit_keepsUnknownFieldsTheLoginAndTheImage(t *testing.T) {
 		`"Resources":{"Limits":{"Pids":7,"Disks":2}}}}`
 	all := map[string]any{"/services/web1": json.RawMessage(`{"ID":"web1","Version":{"Index":42},"Spec":` + spec + `}`)}
 	p := newPage(t, skepView(), all, false)
+	all[fitOfWeb] = failure{http.StatusNotFound, "page not found"}
 	p.submit("/actions/service/web1/limits", "cpu-limit", "0.5")
 	if want := strings.Replace(spec, `"Disks":2`, `"Disks":2,"NanoCPUs":500000000`, 1); string(p.docker.body) != want {
 		t.Errorf("the spec is\n%s, want\n%s", p.docker.body, want)
@@ -164,7 +166,7 @@ func TestLimits(t *testing.T) {
 	p := newPage(t, skepView(), withWeb(func(s *swarm.ServiceSpec) {
 		s.TaskTemplate.Resources.Limits = &swarm.Limit{NanoCPUs: 333333333, MemoryBytes: 100000001}
 	}), false)
-	wantText(t, p.get(path), "n1 (4 CPUs, 4GiB) and n2 (1.5 CPUs, 4GiB)", "3 tasks are replaced, 2 at a time.")
+	wantText(t, p.get(path), "n1 (4 CPUs, 4GiB) and n2 (2 CPUs, 4GiB)", "3 tasks are replaced, 2 at a time.")
 	wantNothingDone(t, p, p.submit(path), http.StatusSeeOther)
 	for _, c := range [][3]string{
 		{"cpu-limit", "NaN", "write a number"}, {"cpu-limit", "-1", "write a number"},
@@ -174,22 +176,13 @@ func TestLimits(t *testing.T) {
 		wantNothingDone(t, p, p.submit(path, c[0], c[1]), http.StatusBadRequest, c[2])
 	}
 	wantNothingDone(t, p, p.submit(path, "cpu-limit", "3"), http.StatusOK, "more than n2 has")
-	wantNothingDone(t, p, p.submit(path, "cpu-reservation", "5"), http.StatusOK, "No node has room")
+	wantNothingDone(t, p, p.submit(path, "cpu-reservation", "5"), http.StatusOK, "The managers cannot be asked")
+	p.docker.objects[fitOfWeb] = fit.Answer{Waiting: 1}
 	w := p.submit(path, "cpu-reservation", "2", "memory-limit", "")
-	wantNothingDone(t, p, w, http.StatusOK, "At most 2 of its 3 tasks fit", "Save anyway")
+	wantNothingDone(t, p, w, http.StatusOK, "1 task would find no node", "Save anyway")
 	spec := sentSpec(t, p, p.post(path, formOf(w)))
 	if got := resourcesOf(&spec); got != (resources{cpuLimit: 333333333, cpuReservation: 2e9}) {
 		t.Errorf("resources are %+v", got)
-	}
-}
-
-func TestDialogs_claimNoRoomForAUserThatSeesOnlyItsStacks(t *testing.T) {
-	p := newPage(t, asDeployer(skepView()), objects(), false)
-	for _, action := range []string{"scale", "limits"} {
-		w := p.get("/actions/service/web1/" + action)
-		wantText(t, w, unknownRoom)
-		wantNoText(t, w, "There is room")
-		wantNoText(t, w, "Not reserved")
 	}
 }
 

@@ -32,6 +32,12 @@ type fakeDocker struct {
 	body  []byte   // of the last change
 }
 
+// failure is an object of fakeDocker that is sent as an error.
+type failure struct {
+	status  int
+	Message string `json:"message"`
+}
+
 var versionPrefix = regexp.MustCompile(`^/v1\.\d+`)
 
 func (f *fakeDocker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -44,8 +50,10 @@ func (f *fakeDocker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet {
 		o, ok := f.objects[path]
 		if !ok {
-			w.WriteHeader(http.StatusNotFound)
-			o = map[string]string{"message": path + " not found"}
+			o = failure{http.StatusNotFound, path + " not found"}
+		}
+		if refusal, isFailure := o.(failure); isFailure {
+			w.WriteHeader(refusal.status)
 		}
 		_ = json.NewEncoder(w).Encode(o)
 		return

@@ -3,6 +3,7 @@ package actions
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"net/url"
@@ -13,6 +14,7 @@ import (
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -53,12 +55,12 @@ func editLimits(ctx context.Context, t *target) (*plan, error) {
 		return p, err
 	}
 	old := resourcesOf(&s.Spec)
-	nodes := withoutTasksOf(acceptingNodes(t.view, constraintsOf(&s.Spec)), s.Service)
+	nodes := acceptingNodes(t.view, constraintsOf(&s.Spec))
 	p.Base, p.Warn = fingerprint(fmt.Sprint(old)), stackWarning(s.Spec.Labels)
 	p.Effects = append([]string{
 		"A task cannot use more than its limits, and starts only on a node that has room for its reservations. " +
 			"An empty field means none.",
-		capacityText(t.view, nodes),
+		capacityText(nodes),
 	}, editEffects(t.view, s.Service)...)
 	for _, f := range old.fields() {
 		p.Fields = append(p.Fields, field{
@@ -71,7 +73,7 @@ func editLimits(ctx context.Context, t *target) (*plan, error) {
 		if err != nil || len(changes) == 0 {
 			return nil
 		}
-		return resourceRisks(t.view, nodes, s.Service, next)
+		return t.resourceRisks(ctx, nodes, s.ID, next)
 	}
 	p.apply = func(ctx context.Context, form url.Values) ([]string, error) {
 		_, changes, err := parseResources(form, old)
@@ -141,66 +143,23 @@ func (f resourceField) parse(text string) (n int64, ok bool) {
 	return int64(math.Round(cpus * 1e9)), err == nil && cpus >= 0 && cpus*1e9 <= maxResource
 }
 
-// withoutTasksOf returns copies of nodes without the tasks of a service and their reservations.
-func withoutTasksOf(nodes []*model.Node, s *swarm.Service) []*model.Node {
-	cpus, memory := reservations(&s.Spec)
-	out := make([]*model.Node, len(nodes))
-	for i, n := range nodes {
-		free, own := *n, tasksOn(n, s.ID)
-		free.ReservedCPUs = max(0, n.ReservedCPUs-float64(own)*cpus)
-		free.ReservedMemory = max(0, n.ReservedMemory-int64(own)*memory)
-		free.Tasks = nil
-		out[i] = &free
-	}
-	return out
-}
-
-// capacityText says how much a service's tasks can reserve on nodes, those with the most free memory first.
-func capacityText(view *model.View, nodes []*model.Node) string {
-	if len(nodes) == 0 {
-		return "No node accepts its tasks now."
-	}
-	free := func(n *model.Node) (float64, int64) {
-		if !view.User.SeesAll() {
-			return n.CPUs, n.Memory
-		}
-		return max(0, n.CPUs-n.ReservedCPUs), max(0, n.Memory-n.ReservedMemory)
-	}
-	nodes = slices.SortedStableFunc(slices.Values(nodes), func(a, b *model.Node) int {
-		_, x := free(a)
-		_, y := free(b)
-		return cmp.Compare(y, x)
-	})
+// capacityText lists the sizes of nodes.
+func capacityText(nodes []*model.Node) string {
 	var all []string
 	for _, n := range nodes {
-		cpus, memory := free(n)
-		all = append(all, fmt.Sprintf("%s (%.4g CPUs, %s)", n.Name, cpus, units.BytesSize(float64(memory))))
+		all = append(all, fmt.Sprintf("%s (%.4g CPUs, %s)", n.Name, n.CPUs, units.BytesSize(float64(n.Memory))))
 	}
-	if !view.User.SeesAll() {
-		return "The size of the nodes that accept its tasks: " + list(all) + ". " + unknownRoom
-	}
-	return "Not reserved by other services: " + list(all) + "."
+	return "Available nodes that meet its constraints: " + cmp.Or(list(all), "none") + "."
 }
 
-// resourceRisks says why tasks with other resources would not run on nodes. Reservations that the user does not
-// see can only make that worse.
-func resourceRisks(view *model.View, nodes []*model.Node, s *swarm.Service, next resources) (risks []string) {
-	spec := s.Spec
-	spec.TaskTemplate.Resources = &swarm.ResourceRequirements{
-		Reservations: &swarm.Resources{NanoCPUs: next.cpuReservation, MemoryBytes: next.memoryReservation},
+// resourceRisks says why the tasks of a service would not run with other resources.
+func (t *target) resourceRisks(ctx context.Context, nodes []*model.Node, serviceID string, next resources) (risks []string) {
+	answer, err := t.api.FitWith(ctx, serviceID, next.cpuReservation, next.memoryReservation)
+	if err != nil && !errors.Is(err, skepclient.ErrTooOld) {
+		risks = append(risks, "The managers cannot be asked whether the tasks would fit: "+sentenceOf(err))
 	}
-	if r := roomFor(nodes, s.ID, &spec); len(nodes) > 0 && !r.Unlimited {
-		fit, needed := r.total(), tasksOf(view, s)
-		if replicasOf(&spec) == nil { // one task on each node
-			fit, needed = len(r.names()), len(nodes)
-		}
-		switch {
-		case fit == 0:
-			risks = append(risks, "No node has room for these reservations, so the tasks would wait.")
-		case fit < needed && !isJob(&spec):
-			risks = append(risks, fmt.Sprintf("At most %d of its %d tasks fit on the nodes; the others would wait.",
-				fit, needed))
-		}
+	if answer.Waiting > 0 {
+		risks = append(risks, "With these reservations, "+count(answer.Waiting, "task")+" would find no node and wait.")
 	}
 	small := slices.DeleteFunc(slices.Clone(nodes), func(n *model.Node) bool {
 		return n.CPUs == 0 || n.CPUs >= float64(next.cpuLimit)/1e9

@@ -2,7 +2,6 @@ package actions
 
 import (
 	"context"
-	"fmt"
 	"net/url"
 	"slices"
 
@@ -38,65 +37,14 @@ func (t *target) nodePlan(n *swarm.Node, title, button string, change func(*swar
 	}
 }
 
-func drainNode(ctx context.Context, t *target) (*plan, error) {
-	n, seen, err := t.node(ctx)
-	if err != nil {
-		return nil, err
-	}
-	p := t.nodePlan(n, "Drain "+seen.Name, "Drain", func(s *swarm.NodeSpec) { s.Availability = swarm.NodeAvailabilityDrain })
-	if n.Spec.Availability == swarm.NodeAvailabilityDrain {
-		p.Refused = seen.Name + " is drained already."
-		return p, nil
-	}
-	services, err := t.api.ServiceList(ctx, client.ServiceListOptions{})
-	if err != nil {
-		return nil, err
-	}
-	p.Effects, p.Warn = drainEffects(t.view, seen, services.Items)
-	return p, nil
-}
-
-// drainEffects says what stops on a node that is drained, and what is interrupted or stays behind.
-func drainEffects(view *model.View, n *model.Node, services []swarm.Service) (effects, warn []string) {
-	moving, stopping, lone, stuck := 0, 0, []string{}, []string{}
-	others := slices.DeleteFunc(slices.Clone(view.Nodes), func(o *model.Node) bool { return o.ID == n.ID })
-	for i := range services {
-		s := &services[i]
-		here := tasksOn(n, s.ID)
-		if here == 0 {
-			continue
-		}
-		if s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil {
-			stopping += here
-			continue
-		}
-		moving += here
-		if r := roomFor(others, s.ID, &s.Spec); len(r.Nodes) == 0 || !r.Unlimited && r.total() == 0 {
-			stuck = append(stuck, s.Spec.Name)
-		}
-		if !slices.ContainsFunc(others, func(o *model.Node) bool { return tasksOn(o, s.ID) > 0 }) {
-			lone = append(lone, s.Spec.Name)
+// activeNames returns the names of the tasks that run or shall run on a node.
+func activeNames(n *model.Node) (names []string) {
+	for _, t := range n.Tasks {
+		if t.Active() {
+			names = append(names, t.Name)
 		}
 	}
-	effects = append(effects, n.Name+" gets no new tasks until it is activated again.")
-	if moving > 0 {
-		effects = append(effects, count(moving, "task")+choose(moving, " stops and is", " stop and are")+" replaced on other nodes.")
-	} else {
-		effects = append(effects, "No tasks have to move.")
-	}
-	if stopping > 0 {
-		effects = append(effects, fmt.Sprintf("%s of global services %s without replacement.", count(stopping, "task"), choose(stopping, "stops", "stop")))
-	}
-	if alone := containersOutside(view, n); alone > 0 {
-		effects = append(effects, count(alone, "container")+" outside of services "+choose(alone, "keeps", "keep")+" running.")
-	}
-	if len(lone) > 0 {
-		warn = append(warn, list(lone)+choose(len(lone), " runs only here, and is", " run only here, and are")+" interrupted until new tasks run.")
-	}
-	if len(stuck) > 0 {
-		warn = append(warn, "No other node can take tasks of "+list(stuck)+" now, so they wait.")
-	}
-	return effects, append(warn, drainedVolumes(view, n, services)...)
+	return names
 }
 
 // tasksOn returns how many tasks of a service run or shall run on a node.
@@ -149,24 +97,12 @@ func pauseNode(ctx context.Context, t *target) (*plan, error) {
 	if n.Spec.Availability == swarm.NodeAvailabilityPause {
 		p.Refused = seen.Name + " is paused already."
 	}
-	running := 0
-	for _, t := range seen.Tasks {
-		if t.Active() {
-			running++
-		}
-	}
 	p.Effects = []string{seen.Name + " gets no new tasks until it is activated again."}
-	if running > 0 {
-		p.Effects = append(p.Effects, "Its "+count(running, "task")+choose(running, " keeps", " keep")+" running. If one fails, its successor starts on another node.")
+	if running := len(activeNames(seen)); running > 0 {
+		p.Effects = append(p.Effects, "Its "+count(running, "task")+choose(running, " keeps", " keep")+" running.")
 	}
-	services, err := t.api.ServiceList(ctx, client.ServiceListOptions{})
-	if err != nil {
-		return nil, err
-	}
-	movable, fixed, _ := volumesOn(t.view, seen, services.Items)
-	if awaited := slices.Concat(movable, fixed); len(awaited) > 0 {
-		p.Warn = []string{"If replicas with these volumes fail or are updated, they wait until " + seen.Name +
-			" is active again: " + list(awaited) + "." + leaveNote}
+	if names := currentVolumes(t.view, n.ID); len(names) > 0 {
+		p.Warn = []string{"New tasks that need the data here wait until " + seen.Name + " is active again: " + list(names) + "."}
 	}
 	return p, nil
 }
@@ -205,7 +141,7 @@ func removeNode(ctx context.Context, t *target) (*plan, error) {
 	}
 	if names := currentVolumes(t.view, n.ID); len(names) > 0 {
 		p.Warn = append(p.Warn, "The data of the "+choose(len(names), "volume ", "volumes ")+list(names)+
-			" stays on "+seen.Name+". Replicas wait until it joins again, or until you run skep volume give-up."+leaveNote)
+			" stays on "+seen.Name+". Replicas that need it wait until the node joins again, or until you run skep volume give-up.")
 	}
 	p.apply = func(ctx context.Context, form url.Values) ([]string, error) {
 		_, err := t.api.NodeRemove(ctx, n.ID, client.NodeRemoveOptions{Force: form.Get("force") != ""})

@@ -30,7 +30,7 @@ func TestNode_dialogsSayWhatHappensToTasks(t *testing.T) {
 	wantDialogs(t, p, map[string][]string{
 		"node/node2/pause":    {"Pause n2", "n2 gets no new tasks until it is activated again.", "Its 2 tasks keep running."},
 		"node/node3/activate": {"n3 gets new tasks again", "Tasks that run on other nodes stay there."},
-		"node/node5/drain":    {"No tasks have to move."},
+		"node/node5/drain":    {"n5 gets no new tasks"},
 		"node/node2/remove":   {"n2 is ready.", "its containers may keep running there", "Remove it although it is not down"},
 		"node/node2/promote":  {"whoever controls it controls the swarm", "The swarm will have 2 managers, and 2 must work for changes: none may fail."},
 	})
@@ -94,17 +94,16 @@ func TestDemote_warnsIfThePageLosesItsManager(t *testing.T) {
 	wantText(t, p.get("/actions/node/node1/demote"), "This page gets its data from n1", "Start skep ui with another manager.")
 }
 
-func TestDrain_knowsGlobalServicesAndSharedVolumes(t *testing.T) {
+func TestDrain_listsOnlyLocalVolumes(t *testing.T) {
 	p := nodes(t)
 	all := p.docker.objects["/services"].([]swarm.Service)
-	all[0].Spec.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}}
 	all[1].Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{
 		{Type: mount.TypeBind, Source: "/srv"},
 		{Type: mount.TypeVolume, Source: "shared", VolumeOptions: &mount.VolumeOptions{DriverConfig: &mount.Driver{Name: "nfs"}}},
 		{Type: mount.TypeVolume, Target: "/cache"},
 	}
 	w := p.get("/actions/node/node2/drain")
-	wantText(t, w, "1 task of global services stops without replacement.", "begin with what is there: an unnamed volume at /cache of db.")
+	wantText(t, w, "local volumes on n2: an unnamed volume at /cache.")
 	wantNoText(t, w, "shared")
 	wantNoText(t, w, "/srv")
 }

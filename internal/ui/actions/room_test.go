@@ -1,14 +1,14 @@
 package actions
 
 import (
+	"net/http"
 	"testing"
 
-	"github.com/moby/moby/api/types/swarm"
-
+	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/ui/model"
 )
 
-func TestRoomFor_matchesConstraintsAgainstEachAttribute(t *testing.T) {
+func TestAcceptingNodes_matchesConstraintsAgainstEachAttribute(t *testing.T) {
 	nodes := []*model.Node{{
 		ID: "id1", Name: "n1", Addr: "10.0.0.1", Manager: true, Platform: "linux/amd64",
 		State: "ready", Availability: "active",
@@ -29,40 +29,25 @@ func TestRoomFor_matchesConstraintsAgainstEachAttribute(t *testing.T) {
 		"engine.labels.disk==ssd":    false,
 		"node.colour!=red":           false,
 	} {
-		var spec swarm.ServiceSpec
-		spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{constraint}}
-		if got := len(roomFor(nodes, "web", &spec).Nodes) == 1; got != want {
+		if got := len(acceptingNodes(&model.View{Nodes: nodes}, []string{constraint})) == 1; got != want {
 			t.Errorf("%s: got %t, want %t", constraint, got, want)
 		}
 	}
 }
 
-func TestScale_saysWhatLimitsTheRoom(t *testing.T) {
-	for name, c := range map[string]struct {
-		change func(*swarm.ServiceSpec)
-		text   string
-	}{
-		"nothing": {func(s *swarm.ServiceSpec) { s.TaskTemplate.Resources = nil }, "so 2 nodes can take any number of them."},
-		"memory": {func(s *swarm.ServiceSpec) {
-			s.TaskTemplate.Resources.Reservations = &swarm.Resources{MemoryBytes: 3 << 30}
-		}, "There is room for 2 more: 1 on n1 and 1 on n2. What is beyond that waits."},
-		"reservations": {func(s *swarm.ServiceSpec) {
-			s.TaskTemplate.Resources.Reservations.MemoryBytes = 3 << 30
-		}, "Each task reserves 0.5 CPUs and 3GiB of memory."},
-		"tasks on a node": {func(s *swarm.ServiceSpec) { s.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 2} }, "There is room for 1 more: 1 on n2."},
-		"a port of the host": {func(s *swarm.ServiceSpec) {
-			s.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{PublishMode: swarm.PortConfigPublishModeHost, PublishedPort: 80}}}
-		}, "No node has room for another task, so more of them would wait."},
-		"a constraint": {func(s *swarm.ServiceSpec) {
-			s.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.labels.disk==ssd"}}
-		}, "No node accepts its tasks now, so more of them would wait."},
+const fitOfWeb = "/services/web1" + fit.Suffix
+
+func TestScale_asksTheManagersWhereThereIsRoom(t *testing.T) {
+	full := fit.Node{Name: "n4", Lacks: []fit.Lack{{Kind: fit.Resources}}}
+	all := []fit.Node{{Name: "n1", Room: 6}, {Name: "n2", Room: fit.MaxRoom}, {Name: "n3"}, full}
+	for text, answer := range map[string]any{
+		"There is room for more on n1 (6), n2 and n3.":   fit.Answer{Nodes: all},
+		"No node can take another task now":              fit.Answer{Nodes: []fit.Node{full}},
+		"Tasks for which no node has room wait.":         failure{http.StatusNotFound, "page not found"},
+		"cannot be asked where there is room: no leader": failure{http.StatusServiceUnavailable, "no leader"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			o := objects()
-			web := o["/services/web1"].(swarm.Service)
-			c.change(&web.Spec)
-			o["/services/web1"] = web
-			wantText(t, newPage(t, testView(), o, false).get("/actions/service/web1/scale"), c.text)
-		})
+		p := newPage(t, skepView(), objects(), false)
+		p.docker.objects[fitOfWeb] = answer
+		wantText(t, p.get("/actions/service/web1/scale"), text)
 	}
 }

@@ -2,6 +2,7 @@ package actions
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -13,6 +14,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -45,8 +48,10 @@ func scaleService(ctx context.Context, t *target) (*plan, error) {
 		p.Refused = s.Spec.Name + " is a global service: it has one task on each node that accepts it. Change its constraints to have fewer."
 		return p, nil
 	}
-	p.Effects = append([]string{s.Spec.Name + " has " + count(*replicas, "replica") + " now."}, roomTexts(t.view, s)...)
-	p.Effects = append(p.Effects, "If you choose fewer, the surplus tasks stop.")
+	p.Effects = []string{
+		s.Spec.Name + " has " + count(*replicas, "replica") + " now.", t.roomText(ctx, s.ID),
+		"If you choose fewer, the surplus tasks stop.",
+	}
 	value := strconv.FormatUint(*replicas, 10)
 	if wanted := t.query.Get("replicas"); wanted != "" {
 		value = wanted
@@ -80,27 +85,27 @@ func replicasOf(spec *swarm.ServiceSpec) *uint64 {
 	return nil
 }
 
-// roomTexts says whether nodes have room for more tasks.
-func roomTexts(view *model.View, s *swarm.Service) []string {
-	r := roomFor(view.Nodes, s.ID, &s.Spec)
-	var texts []string
-	reserved := reservationsText(&s.Spec)
+// roomText asks the managers where more tasks of a service would fit.
+func (t *target) roomText(ctx context.Context, serviceID string) string {
+	answer, err := t.api.Fit(ctx, serviceID)
+	var places []string
+	for _, n := range answer.Nodes {
+		switch {
+		case n.Room > 0 && n.Room < fit.MaxRoom:
+			places = append(places, fmt.Sprintf("%s (%d)", n.Name, n.Room))
+		case len(n.Lacks) == 0:
+			places = append(places, n.Name)
+		}
+	}
 	switch {
-	case len(r.Nodes) == 0:
-		texts = []string{"No node accepts its tasks now, so more of them would wait."}
-	case r.Unlimited:
-		texts = []string{fmt.Sprintf("Its tasks reserve no CPU or memory, so %s can take any number of them.", count(len(r.Nodes), "node"))}
-	case r.total() == 0:
-		texts = []string{"No node has room for another task, so more of them would wait."}
-	case !view.User.SeesAll():
-		texts = []string{count(len(r.Nodes), "node") + choose(len(r.Nodes), " accepts", " accept") + " its tasks. " + unknownRoom}
-	default:
-		texts = []string{fmt.Sprintf("There is room for %d more: %s. What is beyond that waits.", r.total(), list(r.names()))}
+	case errors.Is(err, skepclient.ErrTooOld):
+		return "Tasks for which no node has room wait."
+	case err != nil:
+		return "The managers cannot be asked where there is room: " + sentenceOf(err)
+	case len(places) == 0:
+		return "No node can take another task now, so more of them would wait."
 	}
-	if reserved != "" {
-		texts = append(texts, "Each task reserves "+reserved+".")
-	}
-	return texts
+	return "There is room for more on " + list(places) + "."
 }
 
 func updateImage(ctx context.Context, t *target) (*plan, error) {
@@ -134,11 +139,7 @@ func restartService(ctx context.Context, t *target) (*plan, error) {
 		return nil, err
 	}
 	p := &plan{Title: "Restart " + s.Spec.Name, Button: "Restart", State: fingerprint(s.Spec), home: "/services/" + s.ID}
-	where := "New tasks may start on other nodes, where there is most room."
-	if len(boundMounts(t.view, storedService(s.ID, s.Spec), 1)) > 0 {
-		where = "New tasks start where their volumes are."
-	}
-	p.Effects = append(pace(t.view, s, s.Spec.UpdateConfig, "restart"), where+" All else stays as it is.")
+	p.Effects = append(pace(t.view, s, s.Spec.UpdateConfig, "restart"), "New tasks that are not bound to a node may start on another one.")
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) {
 		s.Spec.TaskTemplate.ForceUpdate++
 		return t.update(ctx, s, client.ServiceUpdateOptions{Spec: s.Spec})

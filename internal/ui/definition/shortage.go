@@ -2,9 +2,14 @@ package definition
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"slices"
 	"strings"
 
+	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -18,48 +23,57 @@ const (
 
 // Shortage is what the nodes lack for a task that waits.
 type Shortage struct {
-	Task   *model.Task
-	Groups []*NodeGroup // those that lack the least first
-	Others int          // number of nodes in further groups
-	// IsPartial is set if the user does not see the tasks of all stacks.
-	IsPartial bool
+	Task    *model.Task
+	Groups  []*NodeGroup // those that lack the least first
+	Others  int          // number of nodes in further groups
+	Problem string       // why the managers could not be asked
 	// Constraints and Reservations are set if changing these settings of the service would remove a lack.
 	Constraints, Reservations bool
 }
 
 // NodeGroup is nodes that lack the same.
 type NodeGroup struct {
-	Nodes []*model.Node // the first few
-	More  int           // number of the others
-	Lacks []Lack        // empty if the page knows of none
+	Nodes []fit.Node // the first few
+	More  int        // number of the others
+	Lacks []fit.Lack // empty if the nodes can take the task by now
 	// ToLabel and ToActivate are a few of the nodes, if that action would remove a lack.
-	ToLabel, ToActivate []*model.Node
+	ToLabel, ToActivate []fit.Node
 }
 
-// Shortage returns what the nodes lack for the first of some tasks that wait; see [WaitsForNode]. The tasks of a
-// global service have their nodes already, so only those are examined.
-func (d *Definition) Shortage(v *model.View, s *model.Service, waiting []*model.Task) *Shortage {
-	own := map[string]bool{}
-	for _, t := range waiting {
-		if t.Node != nil {
-			own[t.Node.ID] = true
+// WaitsForNode reports whether the scheduler has found no node for a task.
+func WaitsForNode(t *model.Task) bool {
+	if t.State != "pending" || !t.Wanted() {
+		return false
+	}
+	cause := extension.CauseOf(t.Error)
+	return cause >= extension.NodesUnavailable && cause <= extension.NoSuitableNode || cause == extension.WaitsForVolume
+}
+
+// Shortage asks the managers what the nodes lack for the first of some tasks that wait; see [WaitsForNode]. The tasks
+// of a global service have their nodes already, so it asks about each of them. It returns nil if the managers lack
+// the route: the message of the task is all that they say.
+func (s *Source) Shortage(ctx context.Context, service *model.Service, waiting []*model.Task) *Shortage {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	var ids []string
+	for i, t := range waiting {
+		if i == 0 || t.Node != nil && waiting[0].Node != nil {
+			ids = append(ids, t.ID)
 		}
 	}
-	wanted := needsOf(v, s, d.spec, waiting[0])
-	var all []nodeLacks
-	for _, n := range v.Nodes {
-		if waiting[0].Node == nil || own[n.ID] {
-			all = append(all, nodeLacks{n, wanted.lacksOf(n)})
-		}
+	answer, err := s.api.Fit(ctx, service.ID, ids...)
+	if err != nil && !errors.Is(err, skepclient.ErrTooOld) {
+		return &Shortage{Task: waiting[0], Problem: err.Error()}
 	}
-	if len(all) == 0 {
+	if len(answer.Nodes) == 0 {
 		return nil
 	}
-	groups := groupBy(all, func(l Lack) string { return l.Needs + "\x00" + l.Has })
+	all := answer.Nodes
+	groups := groupBy(all, func(l fit.Lack) string { return l.Needs + "\x00" + l.Has })
 	if len(groups) > maxGroups {
-		groups = groupBy(all, func(l Lack) string { return l.Needs })
+		groups = groupBy(all, func(l fit.Lack) string { return l.Needs })
 	}
-	out := &Shortage{Task: waiting[0], IsPartial: !v.User.SeesAll()}
+	out := &Shortage{Task: waiting[0]}
 	for i, members := range groups {
 		if i >= maxGroups {
 			out.Others += len(members)
@@ -67,23 +81,18 @@ func (d *Definition) Shortage(v *model.View, s *model.Service, waiting []*model.
 		}
 		g := summarize(members)
 		out.Groups = append(out.Groups, g)
-		out.Constraints = out.Constraints || g.has(changeConstraints) || g.has(labelNode)
-		out.Reservations = out.Reservations || g.has(changeReservations)
+		out.Constraints = out.Constraints || g.has(fit.Constraint) || g.has(fit.NodeLabel)
+		out.Reservations = out.Reservations || g.has(fit.Resources)
 	}
 	return out
 }
 
-type nodeLacks struct {
-	node  *model.Node
-	lacks []Lack
-}
-
 // groupBy groups the nodes with equal keys for all their lacks. Groups with fewer lacks come first, then larger ones.
-func groupBy(all []nodeLacks, keyOf func(Lack) string) (groups [][]nodeLacks) {
+func groupBy(all []fit.Node, keyOf func(fit.Lack) string) (groups [][]fit.Node) {
 	index := map[string]int{}
 	for _, n := range all {
 		var key strings.Builder
-		for _, l := range n.lacks {
+		for _, l := range n.Lacks {
 			key.WriteString(keyOf(l) + "\n")
 		}
 		i, ok := index[key.String()]
@@ -93,32 +102,30 @@ func groupBy(all []nodeLacks, keyOf func(Lack) string) (groups [][]nodeLacks) {
 		}
 		groups[i] = append(groups[i], n)
 	}
-	slices.SortStableFunc(groups, func(a, b []nodeLacks) int {
-		return cmp.Or(len(a[0].lacks)-len(b[0].lacks), len(b)-len(a))
+	slices.SortStableFunc(groups, func(a, b []fit.Node) int {
+		return cmp.Or(len(a[0].Lacks)-len(b[0].Lacks), len(b)-len(a))
 	})
 	return groups
 }
 
 // summarize returns the group of nodes that lack the same things, though perhaps by different amounts.
-func summarize(members []nodeLacks) *NodeGroup {
-	g := &NodeGroup{More: max(0, len(members)-maxNamed), Lacks: slices.Clone(members[0].lacks)}
-	for _, m := range members[:len(members)-g.More] {
-		g.Nodes = append(g.Nodes, m.node)
-	}
+func summarize(members []fit.Node) *NodeGroup {
+	g := &NodeGroup{More: max(0, len(members)-maxNamed), Lacks: slices.Clone(members[0].Lacks)}
+	g.Nodes = members[:len(members)-g.More]
 	for i := range g.Lacks {
 		var values []string // the first few that differ
 		best := g.Lacks[i]
 		for _, m := range members {
-			l := m.lacks[i]
+			l := m.Lacks[i]
 			if len(values) <= maxLinked && !slices.Contains(values, l.Has) {
 				values = append(values, l.Has)
 			}
-			if l.amount > best.amount {
+			if l.Free > best.Free {
 				best = l
 			}
 		}
 		switch {
-		case len(values) > 1 && best.remedy == changeReservations:
+		case len(values) > 1 && best.Kind == fit.Resources:
 			g.Lacks[i].Has = best.Has + " on the best of them"
 		case len(values) > maxLinked:
 			g.Lacks[i].Has = list(values[:maxLinked]...) + ", …"
@@ -127,15 +134,15 @@ func summarize(members []nodeLacks) *NodeGroup {
 		}
 	}
 	linked := g.Nodes[:min(len(g.Nodes), maxLinked)]
-	if g.has(labelNode) {
+	if g.has(fit.NodeLabel) {
 		g.ToLabel = linked
 	}
-	if g.has(activateNode) {
+	if g.has(fit.Availability) {
 		g.ToActivate = linked
 	}
 	return g
 }
 
-func (g *NodeGroup) has(r remedy) bool {
-	return slices.ContainsFunc(g.Lacks, func(l Lack) bool { return l.remedy == r })
+func (g *NodeGroup) has(kind fit.Kind) bool {
+	return slices.ContainsFunc(g.Lacks, func(l fit.Lack) bool { return l.Kind == kind })
 }

@@ -1,6 +1,6 @@
 // Package definition describes a service for its page: its settings in words, how they differ from the previous
 // version, what nodes lack for a task that waits, and which changes can succeed. Views have only a part of each spec,
-// so a [Source] reads the rest. Everything else in the package is a pure function.
+// so a [Source] reads the rest, and asks the managers for the lacks. Everything else is a pure function.
 package definition
 
 import (
@@ -14,6 +14,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
+	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -21,6 +22,7 @@ import (
 type API interface {
 	ServiceInspect(context.Context, string, client.ServiceInspectOptions) (client.ServiceInspectResult, error)
 	TaskList(context.Context, client.TaskListOptions) (client.TaskListResult, error)
+	Fit(ctx context.Context, serviceID string, taskIDs ...string) (fit.Answer, error)
 }
 
 const (

@@ -1,12 +1,7 @@
 package model
 
 import (
-	"cmp"
-	"fmt"
 	"strings"
-
-	"github.com/moby/moby/api/types/network"
-	"github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
@@ -26,17 +21,4 @@ func (n *Node) ConstraintTarget() *swarmv1.Node {
 			Engine: &swarmv1.EngineDescription{Labels: n.EngineLabels},
 		},
 	}
-}
-
-// hostPortsOf returns the fixed ports that each task takes on its node, such as 8080/tcp.
-func hostPortsOf(spec *swarm.EndpointSpec) (ports []string) {
-	if spec == nil {
-		return nil
-	}
-	for _, p := range spec.Ports {
-		if p.PublishMode == swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
-			ports = append(ports, fmt.Sprintf("%d/%s", p.PublishedPort, cmp.Or(p.Protocol, network.TCP)))
-		}
-	}
-	return ports
 }

@@ -27,7 +27,6 @@ func convertService(s *swarm.Service, networkNames map[string]string, isSkep boo
 		ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[stackLabel], Labels: s.Spec.Labels,
 		Created: s.CreatedAt, Updated: s.UpdatedAt, Mode: modeOf(s.Spec.Mode), Ports: portsOf(s, isSkep),
 	}
-	out.HostPorts = hostPortsOf(s.Spec.EndpointSpec)
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		out.Image = c.Image
 		for _, r := range c.Secrets {

@@ -101,8 +101,6 @@ type Service struct {
 
 	Tasks []*Task // sorted by slot, then newest first
 
-	HostPorts []string // the fixed ports that each task takes on its node, such as 8080/tcp
-
 	Completed   int    // number of completed tasks of a job's current run
 	Completions int    // number of tasks that must complete in a run; 0 unless it is a job
 	run         uint64 // the iteration of that run

@@ -82,7 +82,7 @@ func (h *handler) inspectService(
 		}
 	}
 	if len(waiting) > 0 {
-		p.Inspected.Shortage = d.Shortage(p.View, s, waiting)
+		p.Inspected.Shortage = source.Shortage(ctx, s, waiting)
 	}
 	return d, versions
 }

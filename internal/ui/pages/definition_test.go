@@ -8,7 +8,6 @@ import (
 	"html"
 	"net/http"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,10 +15,10 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/extension"
-	"github.com/skep/skep/internal/swarm/model/localvolume"
-	"github.com/skep/skep/internal/swarm/model/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/ui/definition"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -35,6 +34,10 @@ type definedService struct {
 	upToDate        []*model.Task
 	err             error
 	inspects, lists int
+
+	fit    fit.Answer
+	fitErr error
+	asked  []string // the tasks of the last call of Fit
 }
 
 func newDefinedService(t *testing.T, spec string) *definedService {
@@ -69,6 +72,15 @@ func (d *definedService) TaskList(_ context.Context, o client.TaskListOptions) (
 		}
 	}
 	return out, d.err
+}
+
+func (d *definedService) Fit(_ context.Context, _ string, tasks ...string) (fit.Answer, error) {
+	d.asked = tasks
+	return d.fit, d.fitErr
+}
+
+func (d *definedService) lacks(node string, lacks ...fit.Lack) {
+	d.fit.Nodes = append(d.fit.Nodes, fit.Node{ID: "id-" + node, Name: node, Lacks: lacks})
 }
 
 // changed makes the view have a new version of the service.
@@ -240,71 +252,52 @@ func TestLists_offerADeployerNoTerminalsInAServiceOfAnAdmin(t *testing.T) {
 	}
 }
 
-func TestShortage_namesAllThatEachNodeLacks(t *testing.T) {
-	d := newDefinedService(t, `"TaskTemplate": {"ContainerSpec": {"Image": "nginx:1"},
-		"Resources": {"Reservations": {"NanoCPUs": 2000000000, "MemoryBytes": 2147483648}},
-		"Placement": {"Constraints": ["node.labels.disk == ssd"], "MaxReplicas": 1,
-			"Platforms": [{"OS": "linux", "Architecture": "x86_64"}]}}`)
-	node := func(name string) *model.Node {
-		n := d.node(name, 4, 4*gib)
-		n.Labels["disk"] = "ssd"
-		return n
-	}
-	node("hdd").Labels["disk"] = "hdd"
-	node("arm").Platform = "linux/arm64"
-	node("busy").ReservedCPUs = 2.5
-	node("full").ReservedMemory = 3 * gib
-	node("off").State = "down"
-	drained := node("idle")
-	drained.Availability = "drain"
-	node("fine")
-	d.task(d.web, 2, node("twin"), "running", time.Hour)
-	proxy := d.service("proxy", "nginx:1", 1)
-	proxy.HostPorts = []string{"80/tcp"}
-	d.task(proxy, 1, node("edge"), "running", time.Hour)
-	d.web.HostPorts = []string{"80/tcp"}
+func TestShortage_showsTheAnswerOfTheManagersWithRemedies(t *testing.T) {
+	d := newDefinedService(t, plainSpec)
+	d.lacks("n1", fit.Lack{Kind: fit.NodeLabel, Needs: "node.labels.disk==ssd", Has: "not set"})
+	d.lacks("busy", fit.Lack{Kind: fit.Resources, Needs: "2 CPUs", Has: "1.5 of 4 unreserved"})
+	d.lacks("idle", fit.Lack{Kind: fit.Availability, Needs: "an active node", Has: "drain"})
+	d.lacks("fine")
 	task := d.pending(noNodeForWeb)
 	for _, path := range []string{webPage, "/tasks/" + task.ID} {
 		d.want(path, "n1 Needs node.labels.disk==ssd · here: not set Label n1",
-			"hdd Needs node.labels.disk==ssd · here: hdd",
-			"arm Needs the platform linux/x86_64 · here: linux/arm64",
-			"busy Needs 2 CPUs · here: 1.5 of 4 unreserved",
-			"full Needs 2GiB of memory · here: 1GiB of 4GiB unreserved",
-			"off Needs a node that is ready · here: down",
-			"idle Needs an active node · here: drained", "/actions/node/"+drained.ID+"/activate",
-			"edge Needs the port 80/tcp · here: in use by shop_proxy", "fine Nothing that this page can check.",
-			"in use by shop_web Needs at most 1 replica on a node", "Change the constraints", "Change the reservations")
+			"busy Needs 2 CPUs · here: 1.5 of 4 unreserved", "/actions/node/id-idle/activate",
+			"fine Nothing at the moment.", "Change the constraints", "Change the reservations")
 	}
 	d.User = &access.User{Name: "ann", Role: access.Viewer, Stacks: []string{"shop"}}
-	d.want(webPage, "at most 1.5 of 4 unreserved", "does not see the reservations", "!/actions/")
+	d.want(webPage, "Needs 2 CPUs", "!/actions/")
 	task.Error = extension.WaitsForMessage("service db")
 	d.want(webPage, "!What the nodes lack")
 }
 
-func TestShortage_namesTheNodeWithTheVolume(t *testing.T) {
-	d := newDefinedService(t, `"TaskTemplate": {"ContainerSpec": {
-		"Mounts": [{"Type": "volume", "Source": "data{{.Task.Slot}}", "Target": "/data"}]}}`)
-	down := d.node("n2", 2, gib)
-	down.State = "down"
-	at := &volumestatus.Copy{Node: volumestatus.Node{ID: down.ID, Hostname: "n2"}}
-	d.Volumes = []*model.Volume{{Name: "data1", Status: &volumestatus.Volume{State: localvolume.Placed, Current: at}}}
-	d.pending(extension.VolumeWaitMessage("data1"))
-	d.want(webPage, "n1 Needs the data of the volume data1 · here: it is on n2", "n2 Needs a node that is ready")
+func TestShortage_predictsNothingWithoutAnAnswer(t *testing.T) {
+	d := newDefinedService(t, plainSpec)
+	d.pending(noNodeForWeb)
+	d.fitErr = skepclient.ErrTooOld
+	d.want(webPage, noNodeForWeb, "!What the nodes lack")
+	d.fitErr = errors.New("no leader")
+	d.want(webPage, "The managers cannot be asked now. no leader")
 }
 
-func TestShortage_ofAGlobalServiceHasOnlyTheNodesOfItsTasks(t *testing.T) {
-	d := newDefinedService(t, `"TaskTemplate": {"Resources": {"Reservations": {"NanoCPUs": 3000000000}}}`)
-	d.pending(noNodeForWeb).Node = d.node("n2", 1, gib)
-	d.want(webPage, "n2 Needs 3 CPUs", "!n1 Needs")
+func TestShortage_asksAboutOneReplicaOrAllGlobalTasks(t *testing.T) {
+	d := newDefinedService(t, plainSpec)
+	first, second := d.pending(noNodeForWeb), d.pending(noNodeForWeb)
+	for _, want := range []int{1, 2} {
+		d.want(webPage)
+		if len(d.asked) != want {
+			t.Errorf("asked about %q, want %d tasks", d.asked, want)
+		}
+		first.Node, second.Node = d.Nodes[0], d.node("n2", 1, gib)
+	}
 }
 
 func TestShortage_groupsAThousandNodes(t *testing.T) {
-	d := newDefinedService(t, `"TaskTemplate": {"Resources": {"Reservations": {"NanoCPUs": 4000000000}},
-		"Placement": {"Constraints": ["node.hostname==gone"]}}`)
-	for i := range 999 {
-		d.node(fmt.Sprint("w", i), 4, gib).ReservedCPUs = 1 + float64(i)/1000
+	d := newDefinedService(t, plainSpec)
+	for i := range int64(999) {
+		name := fmt.Sprint("w", i)
+		d.lacks(name, fit.Lack{Kind: fit.Constraint, Needs: "node.hostname==gone", Has: name},
+			fit.Lack{Kind: fit.Resources, Needs: "4 CPUs", Has: fmt.Sprint(i%4, " of 4 unreserved"), Free: i % 4})
 	}
-	d.Nodes = slices.Delete(d.Nodes, 0, 1)
 	d.pending(noNodeForWeb)
 	d.want(webPage, "w0, w1, w2, w3, w4, w5 and 993 more Needs node.hostname==gone · here: w0, w1, w2, … "+
 		"Needs 4 CPUs · here: 3 of 4 unreserved on the best of them", "!w6")

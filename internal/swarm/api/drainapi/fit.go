@@ -1,6 +1,7 @@
 package drainapi
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strconv"
@@ -42,6 +43,8 @@ func (s Router) fit(w http.ResponseWriter, r *http.Request, vars map[string]stri
 		}
 		answer.Waiting = preview.WaitingWith(service, int64(cpus), int64(memory))
 	}
+	// Shorter names come first, so that n2 precedes n10.
+	slices.SortStableFunc(answer.Nodes, func(a, b fit.Node) int { return cmp.Or(len(a.Name)-len(b.Name), cmp.Compare(a.Name, b.Name)) })
 	if !user.SeesAll() {
 		hideAmounts(answer.Nodes)
 	}
