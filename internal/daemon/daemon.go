@@ -40,7 +40,7 @@ import (
 	"github.com/skep/skep/internal/swarm/network/hostnet"
 	"github.com/skep/skep/internal/swarm/network/ingress"
 	"github.com/skep/skep/internal/swarm/node"
-	"github.com/skep/skep/internal/swarm/transport/rpc"
+	"github.com/skep/skep/internal/swarm/transport/rpc/tunnel"
 )
 
 // DaemonConfig configures `skep daemon`.
@@ -91,8 +91,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	journal := new(faultlog.Journal)
 	cfg.Logger = journal.Logger(cfg.Logger)
 	cfg.Node.Logger = cfg.Logger
-	address, err := engine.ParseAddress(cfg.Engine)
-	if err != nil {
+	if _, err := engine.ParseAddress(cfg.Engine); err != nil {
 		return fmt.Errorf("--engine: %w", err)
 	}
 	credentials, err := apiserver.LoadCredentials(cfg.TLS)
@@ -122,7 +121,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	options.Server = "skep/" + version.Version + " (linux)"
 	options.Audit = dockerapi.Audit{Log: records, Via: audit.ViaAPI}
 	options.CutExecs = dockerapi.NewCutExecs(filepath.Join(cfg.RunDir, "execs"), cfg.Logger)
-	d, err := assemble(cfg, address, credentials, options, describer)
+	d, err := assemble(cfg, credentials, options, describer)
 	if err != nil {
 		return err
 	}
@@ -172,7 +171,7 @@ type nodeDaemon struct {
 	journal    *faultlog.Journal
 	volumes    *volumecopy.Server
 	users      *userEndpoints
-	ownManager *rpc.Pipe // takes the place of a tunnel for this node's own manager
+	ownManager *tunnel.Listener // accepts only this node's own manager
 	handler    *engineproxy.Proxy
 	// taskHandler serves the swarm API, but only the containers of this machine, as a manager of
 	// Docker's swarm mode does. Programs that run on every node rely on that.
@@ -188,11 +187,10 @@ type nodeDaemon struct {
 // assemble creates each component from those before it. The node comes first, and gets the others
 // only when it runs.
 func assemble(
-	cfg DaemonConfig, local engine.Address, credentials *apiserver.Credentials, options dockerapi.Options,
-	describer *engineinfo.Describer,
+	cfg DaemonConfig, credentials *apiserver.Credentials, options dockerapi.Options, describer *engineinfo.Describer,
 ) (_ *nodeDaemon, err error) {
 	cfg.Node.Findings = &finding.Set{Log: cfg.Logger}
-	d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), ownManager: rpc.NewPipe()}
+	d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), ownManager: tunnel.NewListener(tunnel.ListenerConfig{})}
 	tasks := docker.Config{
 		Address: cfg.Engine, Dial: credentials.Dial, Files: filepath.Join(cfg.RunDir, "files"),
 		PreferLocal: cfg.PreferLocalImages, Bring: d.node.BringImage, Resolve: d.node.ResolveImage,
@@ -233,9 +231,9 @@ func assemble(
 		return nil, err
 	}
 	d.engines, err = swarmengine.New(d.node, swarmengine.Config{
-		Local: local, IncludesLocal: cfg.EngineAPI != engineproxy.None, Dial: credentials.Dial, ProvideNetwork: provide,
+		IncludesLocal: cfg.EngineAPI != engineproxy.None, Dial: credentials.Dial,
 		Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, Options: options, Logger: cfg.Logger,
-		DialOwn: d.ownManager.Dial, RunHere: cfg.RunHere, CheckStart: d.executor.CheckStart,
+		DialOwn: d.ownManager.DialLocal, RunHere: cfg.RunHere,
 	})
 	if err != nil {
 		return nil, err
@@ -308,15 +306,14 @@ func openNetworks(cfg DaemonConfig) (*ingress.Ingress, *network.DataPlane) {
 func (d *nodeDaemon) engineAPI() node.EngineAPI {
 	api := node.EngineAPI{Access: string(d.cfg.EngineAPI), MovesVolumes: d.volumes.CanCopy(), Multiplexes: true}
 	if d.cfg.EngineAPI != engineproxy.None {
-		api.Serve = func(ctx context.Context, managers net.Listener) {
-			d.serveManagers(ctx, managers, d.handler.ManagerHandler(d.cfg.EngineAPI))
-		}
+		api.Serve = d.serveManagers
 	}
 	return api
 }
 
-func (d *nodeDaemon) serveManagers(ctx context.Context, managers net.Listener, handler http.Handler) {
-	s := dockerapi.NewServer(handler, d.cfg.Logger)
+// serveManagers serves the API that this node offers to managers, including its own.
+func (d *nodeDaemon) serveManagers(ctx context.Context, managers net.Listener) {
+	s := dockerapi.NewServer(d.handler.ManagerHandler(d.cfg.EngineAPI), d.cfg.Logger)
 	// A stopping node has no session any more, and managers notice that within seconds.
 	s.Grace = engineAPIGrace
 	s.Multiplexes = true
@@ -324,15 +321,6 @@ func (d *nodeDaemon) serveManagers(ctx context.Context, managers net.Listener, h
 		d.cfg.Logger.Error("cannot serve the engine API to managers any more", "err", err,
 			faultlog.UntilRestart("engine API"))
 	}
-}
-
-// serveOwnManager serves this node's manager with the same limits and audit log as the others.
-func (d *nodeDaemon) serveOwnManager(ctx context.Context) {
-	handler := d.handler.ManagerHandler(d.cfg.EngineAPI)
-	d.serveManagers(ctx, d.ownManager, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.RemoteAddr = d.node.Local().NodeID
-		handler.ServeHTTP(w, r)
-	}))
 }
 
 // startPatience limits how long the API waits for the node to start, which may include the rest of a leave.
@@ -378,7 +366,7 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	running.Go(func() { d.describer.Run(serving) })
 	running.Go(func() { d.engines.Run(serving) })
 	running.Go(func() { d.volumes.Run(serving) })
-	running.Go(func() { d.serveOwnManager(serving) })
+	running.Go(func() { d.serveManagers(serving, d.ownManager) })
 	running.Go(func() { d.doctor.Run(serving) })
 	running.Go(func() { memtrim.Run(serving) })
 	if d.cfg.PaceGC {

@@ -66,12 +66,6 @@ type Config struct {
 	// reports the resources reserved by tasks, and only the swarm may change the containers of tasks.
 	// [reschedule.Rescheduler.Trigger] must be called when its records have changed.
 	Swarm state.Swarm
-	// EnsureNetwork makes a network, given by name, available on an engine before a
-	// container is created on it there, and until release is called. An engine of a swarm
-	// knows only those networks of the swarm that it uses. Nil does nothing.
-	EnsureNetwork func(ctx context.Context, e *engine.Engine, network string) (release func(), err error)
-	// CheckTaskStart returns an error if users must not start or restart the container of a task. It may be nil.
-	CheckTaskStart func(ctx context.Context, c *state.Container, restart bool) error
 	// OwnNode returns the ID of this manager's node in a swarm. It may be nil.
 	OwnNode func() string
 	// RunHere keeps new containers, local volumes and local networks on OwnNode, unless their requests say otherwise.
@@ -107,14 +101,11 @@ type Cluster struct {
 	Creator     *create.Creator
 	Rescheduler *reschedule.Rescheduler
 	Reporter    *info.Reporter
-
-	// CheckTaskStart is that of the Config.
-	CheckTaskStart func(ctx context.Context, c *state.Container, restart bool) error
 }
 
 // New returns a cluster without engines.
 func New(cfg Config) (*Cluster, error) {
-	c := &Cluster{CheckTaskStart: cfg.CheckTaskStart}
+	c := &Cluster{}
 	onChange := func(e *engine.Engine) {
 		c.Images.EngineChanged(e)
 		if cfg.OnChange != nil {
@@ -135,9 +126,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c.Broker = events.New(c.Cluster)
 	c.Images = images.New(c.Cluster, cfg.ImageRecords)
-	c.Networks = networks.New(c.Cluster, networks.Config{
-		Attached: (*clusterObserver)(c).recordNetwork, Ensure: cfg.EnsureNetwork,
-	})
+	c.Networks = networks.New(c.Cluster, networks.Config{Attached: (*clusterObserver)(c).recordNetwork})
 	c.Volumes = volumes.New(c.Cluster)
 	c.Builds = builds.New(c.Cluster, c.Networks)
 	c.Containers = containers.New(c.Cluster, c.Images, cfg.ListRefresh)

@@ -118,6 +118,7 @@ func (c *streamConn) hasLostOutput(err error) bool {
 		return false
 	}
 	// Engines reset the connection if a process ends with unread input. Another node's skep does not.
+	// The unix socket to the manager's own node delivers all output before a reset.
 	isTunnel := c.to.Address().Network == engine.NodeNetwork && c.RemoteAddr().Network() != "unix"
 	return isTunnel || errors.Is(err, net.ErrClosed) || !c.to.Answers()
 }

@@ -186,11 +186,9 @@ func (cr *Creator) sendCreate(ctx context.Context, e *engine.Engine, r *Request,
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), Timeout)
 	defer cancel()
 	for _, name := range r.networks {
-		release, err := cr.networks.EnsureNetwork(ctx, e, name)
-		if err != nil {
+		if err := cr.networks.CheckJoin(e, name); err != nil {
 			return nil, err
 		}
-		defer release()
 	}
 	if err := cr.cluster.CheckGPUs(r.reservation, &r.Request); err != nil { // a pull may have taken minutes
 		return nil, err

@@ -35,7 +35,7 @@ type Request struct {
 	meaning  *images.Meaning // of image, from the start of an attempt
 	pin      images.Pin      // the image that a replaced container had; may be zero
 	host     engine.HostConfig
-	networks []string                     // that the engine may lack, but can get through EnsureNetwork
+	networks []string                     // that the engine may lack, but gets from the skep daemon of its node
 	drivers  map[string]volumespec.Driver // as requested, by volume
 	plugins  []state.Plugin               // that only some engines have
 	body     *rawjson.Object

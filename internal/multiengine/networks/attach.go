@@ -30,11 +30,9 @@ func (ns *Networks) ConnectNetwork(ctx context.Context, ref string, body []byte,
 		return err
 	}
 	if !n.Local() {
-		release, err := ns.EnsureNetwork(ctx, found.Engine, n.Name)
-		if err != nil {
+		if err := ns.CheckJoin(found.Engine, n.Name); err != nil {
 			return err
 		}
-		defer release()
 	}
 	if err := ns.attach(ctx, found.Engine, n, "/connect", a, found.ID, v); err != nil {
 		return err

@@ -36,8 +36,6 @@ type Config struct {
 	// Attached is called when a container was connected to a network with these endpoint settings,
 	// or disconnected from it if they are nil. Its error is returned to the client.
 	Attached func(ctx context.Context, found *state.Container, network string, endpoint json.RawMessage) error
-	// Ensure is cluster.Config.EnsureNetwork.
-	Ensure func(ctx context.Context, e *engine.Engine, network string) (release func(), err error)
 }
 
 // New returns the networks of a cluster.
@@ -45,16 +43,14 @@ func New(c *state.Cluster, cfg Config) *Networks {
 	return &Networks{cfg: cfg, cluster: c, creating: map[string]bool{}}
 }
 
-// EnsureNetwork makes a network of the swarm available on an engine until release is called.
-func (ns *Networks) EnsureNetwork(ctx context.Context, e *engine.Engine, name string) (release func(), err error) {
+// CheckJoin returns an error if the containers of an engine cannot join a network of the swarm. The engine need not
+// have the network yet: the skep daemon of its node creates it with the request.
+func (ns *Networks) CheckJoin(e *engine.Engine, name string) error {
 	if ns.isHiddenOn(e, name) {
-		return nil, state.Errorf(errdefs.ErrConflict, "node %s has another network %s, so its containers cannot join "+
+		return state.Errorf(errdefs.ErrConflict, "node %s has another network %s, so its containers cannot join "+
 			"that of the swarm: remove the node's network, or name it as %[1]s/%[2]s to use it", e.Name(), name)
 	}
-	if ns.cfg.Ensure == nil {
-		return func() {}, nil
-	}
-	return ns.cfg.Ensure(ctx, e, name)
+	return nil
 }
 
 // isHiddenOn reports whether an engine would take the name of a network of the swarm for one of its own.

@@ -242,14 +242,12 @@ func (s *Rescheduler) connectNetworks(ctx context.Context, on *engine.Engine, id
 		if i := slices.IndexFunc(all, func(n *networks.Network) bool { return n.Name == name && !n.Local() }); i >= 0 {
 			s.releaseEndpoint(ctx, on, all[i].ID, of)
 		}
-		release, err := s.networks.EnsureNetwork(ctx, on, name)
-		if err != nil {
+		if err := s.networks.CheckJoin(on, name); err != nil {
 			return fmt.Errorf("connect to network %s: %w", name, err)
 		}
 		body := map[string]any{"Container": id, "EndpointConfig": of.Networks[name]}
 		connect := engine.Request{Method: http.MethodPost, Path: "/networks/" + url.PathEscape(name) + "/connect"}
-		err = on.Call(ctx, connect, body, nil)
-		release()
+		err := on.Call(ctx, connect, body, nil)
 		if err != nil && !strings.Contains(err.Error(), "already exists in network") && !strings.Contains(err.Error(), "already attached") {
 			return fmt.Errorf("connect to network %s: %w", name, err)
 		}

@@ -101,7 +101,7 @@ func (c *Router) upgrade(suffix string) dockerapi.Handler {
 }
 
 func (c *Router) restart(w http.ResponseWriter, r *http.Request, found *state.Container) error {
-	if err := c.checkStart(r, found, true); err != nil {
+	if err := c.cluster.CheckStart(r.Context(), found); err != nil {
 		return err
 	}
 	return dockerapi.Forward(w, r, found.Engine, path(found, "/restart"), dockerapi.ForwardOptions{
@@ -110,7 +110,7 @@ func (c *Router) restart(w http.ResponseWriter, r *http.Request, found *state.Co
 }
 
 func (c *Router) start(w http.ResponseWriter, r *http.Request, found *state.Container) error {
-	if err := c.checkStart(r, found, false); err != nil {
+	if err := c.cluster.CheckStart(r.Context(), found); err != nil {
 		return err
 	}
 	return dockerapi.Forward(w, r, found.Engine, path(found, "/start"), dockerapi.ForwardOptions{
@@ -118,15 +118,6 @@ func (c *Router) start(w http.ResponseWriter, r *http.Request, found *state.Cont
 		NoBody:   true,
 		Answered: func(*http.Response) { c.cluster.Refresh(r.Context(), found.Engine, found.ID) },
 	})
-}
-
-func (c *Router) checkStart(r *http.Request, found *state.Container, restart bool) error {
-	if check := c.cluster.CheckTaskStart; check != nil && state.IsTask(found) {
-		if err := check(r.Context(), found, restart); err != nil {
-			return err
-		}
-	}
-	return c.cluster.CheckStart(r.Context(), found)
 }
 
 // wait forwards status and headers at once, and the body when the container has exited. A

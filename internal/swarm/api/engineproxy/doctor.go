@@ -25,8 +25,7 @@ type Doctor struct {
 	Examine func(ctx context.Context, mend bool) any
 	// Warnings returns warnings for /info; nil for none.
 	Warnings func() []string
-	// Dial connects to the API that another node, given by name or ID, offers to
-	// managers. It returns nil without an error for this node itself.
+	// Dial connects to the API that a node, given by name or ID, offers to managers.
 	Dial func(ctx context.Context, node string) (net.Conn, error)
 }
 
@@ -48,21 +47,19 @@ func mendAsPost(next http.Handler) http.Handler {
 func (p *Proxy) doctor(w http.ResponseWriter, r *http.Request) error {
 	mend := r.Method == http.MethodPost
 	node := r.URL.Query().Get("node")
-	var conn net.Conn
-	if node != "" {
-		if !p.servesAllEngines() {
-			return errdefs.ErrFailedPrecondition.WithMessage("only managers can examine other nodes: run this on a manager, or without a node name")
-		}
-		var err error
-		if conn, err = p.examiner.Dial(r.Context(), node); err != nil {
-			return err
-		}
-	}
-	if conn == nil {
+	if node == "" {
 		if p.examiner.Examine == nil {
 			return errdefs.ErrFailedPrecondition.WithMessage("this node carries no networks between nodes: the log of its skep says why")
 		}
 		return dockerapi.WriteJSON(w, http.StatusOK, p.examiner.Examine(r.Context(), mend))
+	}
+	if !p.servesAllEngines() {
+		return errdefs.ErrFailedPrecondition.WithMessage("only managers can examine other nodes: " +
+			"run this on a manager, or without a node name")
+	}
+	conn, err := p.examiner.Dial(r.Context(), node)
+	if err != nil {
+		return err
 	}
 	defer conn.Close()
 	stop := context.AfterFunc(r.Context(), func() { conn.Close() })

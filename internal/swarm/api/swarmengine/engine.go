@@ -22,7 +22,6 @@ import (
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/multiengine/router"
-	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/api/engineproxy"
 	"github.com/skep/skep/internal/swarm/api/swarmstate"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
@@ -57,20 +56,15 @@ var _ engineproxy.SwarmEngine = (*Engine)(nil)
 
 // Config configures an Engine.
 type Config struct {
-	Local         engine.Address  // this machine's engine
-	IncludesLocal bool            // managers may send requests to it
+	IncludesLocal bool            // managers may send requests to this node's engine
 	Dial          engine.DialFunc // for engines with a network address
-	// DialOwn connects to the API that this node offers to managers. Its own manager has no tunnel to it.
-	DialOwn func(context.Context) (net.Conn, error)
-	// CheckStart returns an error if users must not start or restart a container of the local engine.
-	CheckStart func(ctx context.Context, container string, restart bool) error
-	// ProvideNetwork creates a network of the swarm on the local engine, until release is called.
-	ProvideNetwork func(ctx context.Context, network string) (release func(), err error)
-	Strategy       string
-	NodeNames      bool // see multiengine.Config
-	RunHere        bool // see multiengine.Config
-	Options        dockerapi.Options
-	Logger         *slog.Logger
+	// DialOwn connects the manager with this node ID to the API that its own node offers to managers.
+	DialOwn   func(ctx context.Context, nodeID string) (net.Conn, error)
+	Strategy  string
+	NodeNames bool // see multiengine.Config
+	RunHere   bool // see multiengine.Config
+	Options   dockerapi.Options
+	Logger    *slog.Logger
 }
 
 // New returns the Engine of a node. It has no engines before Run.
@@ -86,9 +80,8 @@ func New(n *node.Node, cfg Config) (*Engine, error) {
 	e.state = swarmstate.New(n, e.volumes)
 	e.cluster, err = multiengine.New(multiengine.Config{
 		Policy: policy, Logger: cfg.Logger, NodeAttributes: e.engines.attributes, Swarm: e.state, Dial: e.dial,
-		NodeNames: cfg.NodeNames, EnsureNetwork: e.ensureNetwork, OwnNode: func() string { return n.Local().NodeID },
-		CheckTaskStart: e.checkTaskStart,
-		OnRequest:      dockerapi.EngineRequests(cfg.Options.Audit.Log), OnChange: inventories.markChanged,
+		NodeNames: cfg.NodeNames, OwnNode: func() string { return n.Local().NodeID },
+		OnRequest: dockerapi.EngineRequests(cfg.Options.Audit.Log), OnChange: inventories.markChanged,
 		RunHere: cfg.RunHere,
 		// Only the leader reschedules containers of failed nodes.
 		Term: func(ctx context.Context) (context.Context, bool) { return ctx, e.node.Leads() },
@@ -102,42 +95,23 @@ func New(n *node.Node, cfg Config) (*Engine, error) {
 	return e, nil
 }
 
-// dial connects to an engine: directly, or through the tunnel of its node.
+// dial connects to an engine: through the skep daemon of its node, or directly if the node runs without skep.
 func (e *Engine) dial(ctx context.Context, network, target string) (net.Conn, error) {
-	switch {
-	case network != engine.NodeNetwork:
-		return e.cfg.Dial(ctx, network, target)
-	case target == e.node.Local().NodeID:
-		return e.cfg.Dial(ctx, e.cfg.Local.Network, e.cfg.Local.Target)
+	if network == engine.NodeNetwork {
+		return e.dialDaemon(ctx, target)
 	}
-	return e.node.DialEngine(ctx, target)
+	return e.cfg.Dial(ctx, network, target)
 }
 
 // dialDaemon connects to the API that a node offers to managers.
+//
+// A manager uses that API for its own node too, and never the engine's socket. The API has routes and checks that
+// the engine lacks, so with a shortcut the answer would depend on which manager was asked.
 func (e *Engine) dialDaemon(ctx context.Context, nodeID string) (net.Conn, error) {
 	if nodeID == e.node.Local().NodeID {
-		return e.cfg.DialOwn(ctx)
+		return e.cfg.DialOwn(ctx, nodeID)
 	}
 	return e.node.DialEngine(ctx, nodeID)
-}
-
-// isLocal reports whether an engine is that of this node. Requests to it pass no other skep daemon.
-func (e *Engine) isLocal(on *engine.Engine) bool {
-	return on.Address() == engine.Address{Network: engine.NodeNetwork, Target: e.node.Local().NodeID}
-}
-
-func (e *Engine) checkTaskStart(ctx context.Context, c *state.Container, restart bool) error {
-	if !e.isLocal(c.Engine) {
-		return nil // the node's own skep daemon checks the request
-	}
-	return e.cfg.CheckStart(ctx, c.ID, restart)
-}
-
-func (e *Engine) ensureNetwork(ctx context.Context, on *engine.Engine, network string) (func(), error) {
-	if !e.isLocal(on) {
-		return func() {}, nil // the node's own skep daemon creates the network
-	}
-	return e.cfg.ProvideNetwork(ctx, network)
 }
 
 // Run follows the nodes of the swarm until ctx is done.
@@ -175,10 +149,6 @@ func (e *Engine) Run(ctx context.Context) {
 }
 
 func (e *Engine) updateNodes(ctx context.Context, all []node.Machine, lists chan<- []string) {
-	own := e.node.Local().NodeID
-	if i := slices.IndexFunc(all, func(m node.Machine) bool { return m.ID == own }); i >= 0 {
-		all[i].Multiplexes = false // its engine is dialed directly
-	}
 	addresses, others, changed := e.engines.update(all)
 	if others || len(changed) > 0 {
 		e.volumes.setNodes(e.engines.nodeIDs())
@@ -248,10 +218,7 @@ func (e *Engine) DialNode(ctx context.Context, name string) (net.Conn, error) {
 	if !ok {
 		return nil, errdefs.ErrNotFound.WithMessage("no node of the swarm has the name or ID " + name)
 	}
-	if id == e.node.Local().NodeID {
-		return nil, nil
-	}
-	return e.node.DialEngine(ctx, id)
+	return e.dialDaemon(ctx, id)
 }
 
 // Cluster returns the engines of all nodes. It has none unless this node is a manager.

@@ -35,8 +35,8 @@ type ListenerConfig struct {
 	Logger *slog.Logger // nil discards
 }
 
-// Listener is the node's side: a net.Listener to which only managers can connect. Accept returns a
-// [Conn], on which the node is the server.
+// Listener is the node's side: a net.Listener to which only managers can connect. The node is the server
+// on each connection. For the manager of another node, Accept returns a [Conn].
 type Listener struct {
 	cfg      ListenerConfig
 	accepted chan net.Conn
