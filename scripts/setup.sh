@@ -5,7 +5,7 @@
 #   scripts/setup.sh            Docker Engine and its command line, for the demo
 #   scripts/setup.sh journeys   also nftables, PostgreSQL and a registry, for make test
 #   scripts/setup.sh tests      also etcd, ZooKeeper, ufw, systemd's tools, promtool, Chromium (350 MB),
-#                               restic, SQLite, rsync, mkfs, and the headers for what engine.sh builds
+#                               restic, SQLite, rsync, sshd, mkfs, and the headers for what engine.sh builds
 #   scripts/setup.sh clients    Docker Engine and Ansible
 #   scripts/setup.sh conda      only programs of conda-forge, if this machine has micromamba
 set -eu
@@ -42,6 +42,7 @@ if [ "${1:-}" = tests ]; then
 	command -v restic >/dev/null || need="$need restic"
 	command -v sqlite3 >/dev/null || need="$need sqlite3"
 	command -v rsync >/dev/null || need="$need rsync" # for a benchmark
+	command -v sshd >/dev/null || need="$need openssh-server"
 	command -v mkfs.xfs >/dev/null || need="$need xfsprogs"
 	command -v mkfs.ext4 >/dev/null || need="$need e2fsprogs"
 	command -v etcd >/dev/null || need="$need etcd-server"
@@ -85,14 +86,19 @@ fi
 [ -z "$wish" ] || ! known "$wish" || need="$need $wish"
 case $need in
 # What is for tests alone is not to run as a service.
-*etcd-server* | *zookeeper* | *prometheus* | *postgresql* | *docker-registry*) export RUNLEVEL=1 ;;
+*etcd-server* | *zookeeper* | *prometheus* | *postgresql* | *docker-registry* | *openssh-server*) export RUNLEVEL=1 ;;
 esac
 echo "skep: installing$need"
 # shellcheck disable=SC2086 # a list of packages
 apt-get install -y -qq --no-install-recommends $need >/dev/null
 # systemd knows no runlevel.
-for service in etcd-server:etcd prometheus:prometheus postgresql:postgresql docker-registry:docker-registry; do
+for service in etcd-server:etcd prometheus:prometheus postgresql:postgresql docker-registry:docker-registry \
+	openssh-server:ssh; do
 	case $need in
 	*${service%:*}*) [ ! -d /run/systemd/system ] || systemctl --quiet disable --now "${service#*:}.service" ;;
 	esac
 done
+case $need in
+# Ubuntu starts sshd through a socket.
+*openssh-server*) [ ! -d /run/systemd/system ] || systemctl --quiet disable --now ssh.socket ;;
+esac

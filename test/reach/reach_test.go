@@ -1,0 +1,85 @@
+//go:build linux
+
+package reach_test
+
+import (
+	"crypto/rand"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/skep/skep/test/clienttest"
+)
+
+// commands has a row for each command that reaches a task or its data. Each row must check content that only the
+// right task has, and leave the task running.
+var commands = []struct {
+	name string
+	test func(*testing.T, clienttest.Client, *task)
+}{
+	{"docker exec", func(t *testing.T, c clienttest.Client, to *task) {
+		c.Docker(t, "exec", "-i", to.replica, "tiny", "cat", markFile, "/dev/stdin").Input("input").Want(to.mark + "input")
+	}},
+	{"docker cp from", func(t *testing.T, c clienttest.Client, to *task) {
+		c.Docker(t, "cp", to.replica+":"+markFile, "-").WantFile("mark", to.mark)
+	}},
+	{"docker cp to", func(t *testing.T, c clienttest.Client, to *task) {
+		file, text := filepath.Join(t.TempDir(), "copied"), rand.Text()
+		must(t, os.WriteFile(file, []byte(text), 0o600))
+		c.Docker(t, "cp", file, to.replica+":/data").Output()
+		to.node.wantFile(t, to.volume, "copied", text)
+	}},
+	{"docker logs", func(t *testing.T, c clienttest.Client, to *task) {
+		c.Docker(t, "logs", to.replica).Want("serving on :" + to.port)
+	}},
+	{"logs", func(t *testing.T, c clienttest.Client, to *task) {
+		c.Skep(t, "logs", to.service).Want("serving on :" + to.port)
+	}},
+	{"logs --follow", func(t *testing.T, c clienttest.Client, to *task) {
+		logs, text := c.Skep(t, "logs", "--follow", to.service).Start(), rand.Text()
+		logs.Await("serving on :" + to.port)
+		to.write(t, "/proc/1/fd/1", text)
+		logs.Await(text)
+	}},
+	{"run", func(t *testing.T, c clienttest.Client, to *task) {
+		c.Skep(t, "run", to.service, "cat", markFile, "/dev/stdin").Input("input").Want(to.mark + "input")
+	}},
+	{"forward", func(t *testing.T, c clienttest.Client, to *task) {
+		c.WantForwarded(t, to.service, to.port, "hello from task-on-"+to.node.Name)
+	}},
+	{"volume export", func(t *testing.T, c clienttest.Client, to *task) {
+		c.Skep(t, "volume", "export", to.volume).WantFile("mark", to.mark)
+	}},
+	{"volume import", func(t *testing.T, c clienttest.Client, to *task) {
+		text := rand.Text()
+		c.Skep(t, "volume", "import", to.idleVolume).Input(clienttest.Archive(t, "imported", text)).Output()
+		to.node.wantFile(t, to.idleVolume, "imported", text)
+	}},
+}
+
+func TestCommands_reachEachTaskThroughEachManagerAndTransport(t *testing.T) {
+	s := newSwarm(t)
+	leader, follower, worker := s.nodes[0], s.nodes[1], s.nodes[2]
+	atLeader, onLeader := s.transports(t, leader), s.startTask(t, leader)
+	testCommands(t, "one machine", atLeader, onLeader)
+
+	s.join(t, follower, "manager")
+	s.join(t, worker, "worker")
+	atFollower, onFollower, onWorker := s.transports(t, follower), s.startTask(t, follower), s.startTask(t, worker)
+	for _, manager := range []*node{leader, follower} {
+		manager.awaitTasks(t, onLeader, onFollower, onWorker)
+	}
+	testCommands(t, "follower to itself", atFollower, onFollower)
+	testCommands(t, "follower to leader", atFollower, onLeader)
+	testCommands(t, "follower to worker", atFollower, onWorker)
+	testCommands(t, "leader to follower", atLeader, onFollower) // "one machine" was the leader to itself
+	testCommands(t, "leader to worker", atLeader, onWorker)
+}
+
+func testCommands(t *testing.T, name string, transports []transport, to *task) {
+	for _, via := range transports {
+		for _, command := range commands {
+			t.Run(name+"/"+via.name+"/"+command.name, func(t *testing.T) { command.test(t, via.client, to) })
+		}
+	}
+}

@@ -1,0 +1,81 @@
+//go:build linux
+
+package reach_test
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/clienttest"
+	"github.com/skep/skep/test/users/usertest"
+)
+
+// transport is one way to a manager.
+type transport struct {
+	name   string
+	client clienttest.Client
+}
+
+// transports returns all ways to a manager. The client of the users' port is a deployer, and the others are admins.
+func (s *swarm) transports(t *testing.T, manager *node) []transport {
+	t.Helper()
+	manager.awaitPort(t, 2376)
+	admin := usertest.Admin{Lab: s.lab, Exe: s.exe, CLI: s.cli, Host: manager.socket}
+	deployer := admin.Add(t, "ci-"+manager.Name, "--role", "deployer", "--stack", stack)
+	if deployer.Address.Addr() != manager.Addr {
+		t.Fatalf("the deployer connects to %s, want %s", deployer.Address, manager.Addr)
+	}
+	path := "PATH=" + s.startSSH(t, manager) + ":" + os.Getenv("PATH")
+	return []transport{
+		{"socket", clienttest.New(t, s.lab, s.exe, manager.socket)},
+		{"ssh", clienttest.New(t, s.lab, s.exe, "ssh://"+manager.Addr.String(), path)},
+		{"user port", clienttest.Client{Lab: s.lab, Exe: s.exe, Command: deployer.Command}},
+	}
+}
+
+// The default key exchange takes several times as much processor time, and each connection has one.
+const sshdConfig = `HostKey %[1]s/key
+AuthorizedKeysFile %[1]s/key.pub
+AuthenticationMethods publickey
+KexAlgorithms curve25519-sha256
+StrictModes no
+PermitUserRC no
+LogLevel ERROR
+SetEnv HOME=%[1]s PATH=%[2]s DOCKER_HOST=%[3]s
+`
+
+// sshScript runs ssh without the files of this account, which ssh finds even if $HOME is another directory.
+const sshScript = `#!/bin/sh
+exec %[2]s -F none -i %[1]s/key -o UserKnownHostsFile=%[1]s/known_hosts -o StrictHostKeyChecking=accept-new \
+	-o BatchMode=yes -o LogLevel=ERROR "$@"
+`
+
+// startSSH starts sshd on a machine. It returns a directory with an ssh command that can log in there.
+func (s *swarm) startSSH(t *testing.T, n *node) string {
+	t.Helper()
+	sshd, ssh, dir := labtest.Program(t, "/usr/sbin/sshd"), labtest.Program(t, "ssh"), t.TempDir()
+	config := filepath.Join(dir, "sshd_config")
+	must(t, exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(dir, "key")).Run())
+	must(t, os.WriteFile(config, fmt.Appendf(nil, sshdConfig, dir, filepath.Dir(s.cli.Path), n.socket), 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, "ssh"), fmt.Appendf(nil, sshScript, dir, ssh), 0o700))
+	must(t, s.lab.Command(t.Context(), n.Name, "mkdir", "-m", "755", "/run/sshd").Run())
+	n.start(t, sshd, "-D", "-e", "-f", config)
+	n.awaitPort(t, 22)
+	return dir
+}
+
+func (n *node) awaitPort(t *testing.T, port uint16) {
+	t.Helper()
+	eventually(t, func() error {
+		conn, err := n.swarm.lab.Dial(t.Context(), netip.AddrPortFrom(n.Addr, port))
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+}
