@@ -118,10 +118,13 @@ volumes: {db: , uploads: }
 secrets: {password: {file: backup.key}}
 `
 
-func TestUpgrade_anUnchangedFileRestartsNothing(t *testing.T) {
+func TestUpgrade_anUnchangedFileRestartsNothingAndBothClientsWork(t *testing.T) {
 	t.Parallel()
 	s := &swarm{testCluster: newCluster(t, "08d4fdfa")}
 	s.start(t)
+	if !t.Run("the new client with released managers", func(t *testing.T) { s.testClient(t, s.new) }) {
+		return
+	}
 	s.deployText(t, s.released, "shop", everydayStack)
 	s.docker(t, s.nodes[0].host, "service", "scale", "shop_worker=2")
 	before := s.waitForContainers(t, 5)
@@ -141,4 +144,6 @@ func TestUpgrade_anUnchangedFileRestartsNothing(t *testing.T) {
 		})
 	}
 	redeploy("after the upgrade")
+	s.removeStack(t, "shop")
+	t.Run("the released client with new managers", func(t *testing.T) { s.testClient(t, s.released) })
 }
