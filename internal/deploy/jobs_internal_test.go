@@ -7,10 +7,11 @@ import (
 
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/progress"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 func TestAwaitedRun_ofARollbackAssumesThatAMigrationNeedsAllServices(t *testing.T) {
-	running := []swarm.Task{{Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}
+	running := []extension.Task{{Task: swarm.Task{Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}}
 	migration := swarm.Service{JobStatus: &swarm.JobStatus{}}
 	migration.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
 	snapshots := map[string]progress.Snapshot{"db": {Tasks: running}, "migrate": {Service: migration, Tasks: running}}
@@ -24,7 +25,7 @@ func TestAwaitedRun_ofARollbackAssumesThatAMigrationNeedsAllServices(t *testing.
 }
 
 func TestAwaitedRun_waitsForOnlyOneRunOfAScheduledJobThatNeedsTheService(t *testing.T) {
-	running := []swarm.Task{{Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}
+	running := []extension.Task{{Task: swarm.Task{Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}}
 	job := swarm.Service{JobStatus: &swarm.JobStatus{}}
 	job.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
 	job.Spec.Labels = map[string]string{"skep.schedule": "@every 1s", "skep.after": "db"}

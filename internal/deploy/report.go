@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/deploy/progress"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 const (
@@ -73,13 +74,13 @@ func (r *rollout) reportBystander(s *step) {
 	r.printf("Warning: %s is not ready (%s), but this deploy does not depend on it; see docker service ps %[1]s", s.Name, text)
 }
 
-func hasStarted(task *swarm.Task) bool {
+func hasStarted(task *extension.Task) bool {
 	return slices.Contains([]swarm.TaskState{
 		swarm.TaskStateStarting, swarm.TaskStateRunning, swarm.TaskStateComplete, swarm.TaskStateFailed,
 	}, task.Status.State)
 }
 
-func (d *Deployment) printLog(ctx context.Context, task *swarm.Task) {
+func (d *Deployment) printLog(ctx context.Context, task *extension.Task) {
 	log, err := d.readLog(ctx, task)
 	d.printQuoted(log)
 	if err != nil {
@@ -91,7 +92,7 @@ func (d *Deployment) printLog(ctx context.Context, task *swarm.Task) {
 
 // printHealth prints the last health check of a task, if that has failed. Docker's own managers know only the
 // containers of their machine.
-func (d *Deployment) printHealth(ctx context.Context, service string, task *swarm.Task) {
+func (d *Deployment) printHealth(ctx context.Context, service string, task *extension.Task) {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	// A task that is still starting has not reported the ID of its container.
@@ -116,7 +117,7 @@ func (d *Deployment) printQuoted(text string) {
 	}
 }
 
-func (d *Deployment) readLog(ctx context.Context, task *swarm.Task) (string, error) {
+func (d *Deployment) readLog(ctx context.Context, task *extension.Task) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	options := client.TaskLogsOptions{ShowStdout: true, ShowStderr: true, Tail: strconv.Itoa(logLines)}

@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 const (
@@ -145,11 +146,11 @@ func (r *rollout) poll(ctx context.Context) (map[string]progress.Snapshot, error
 	ctx, cancel := context.WithTimeout(ctx, outageTime)
 	defer cancel()
 	// The services come last: a rollback that has changed which tasks are up to date then shows in them.
-	tasks, err := r.api.TaskList(ctx, client.TaskListOptions{Filters: r.inStack()})
+	tasks, err := r.api.Tasks(ctx, r.inStack())
 	if err != nil {
 		return nil, err
 	}
-	current, err := r.api.TaskList(ctx, client.TaskListOptions{Filters: r.inStack().Add("_up-to-date", "true")})
+	current, err := r.api.Tasks(ctx, r.inStack().Add("_up-to-date", "true"))
 	if err != nil {
 		return nil, err
 	}
@@ -166,11 +167,11 @@ func (r *rollout) poll(ctx context.Context) (map[string]progress.Snapshot, error
 		down[n.ID] = n.Status.State == swarm.NodeStateDown
 		paused[n.ID] = n.Spec.Availability == swarm.NodeAvailabilityPause
 	}
-	upToDate, byService := map[string]bool{}, map[string][]swarm.Task{}
-	for _, t := range current.Items {
+	upToDate, byService := map[string]bool{}, map[string][]extension.Task{}
+	for _, t := range current {
 		upToDate[t.ID] = true
 	}
-	for _, t := range tasks.Items {
+	for _, t := range tasks {
 		byService[t.ServiceID] = append(byService[t.ServiceID], t)
 	}
 	snapshots := map[string]progress.Snapshot{}

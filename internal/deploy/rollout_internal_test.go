@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
 )
 
@@ -31,8 +32,8 @@ func TestAdvance_holdsAServiceBackBehindAJobThatWasCompleteBefore(t *testing.T) 
 	}
 	r := &rollout{Deployment: &Deployment{cfg: Config{Progress: io.Discard}}, steps: []*step{db, migrate, web}}
 	in := func(state swarm.TaskState, s swarm.Service) progress.Snapshot {
-		task := swarm.Task{ID: "task", Status: swarm.TaskStatus{State: state}}
-		return progress.Snapshot{Service: s, Tasks: []swarm.Task{task}, UpToDate: map[string]bool{task.ID: true}}
+		task := extension.Task{Task: swarm.Task{ID: "task", Status: swarm.TaskStatus{State: state}}}
+		return progress.Snapshot{Service: s, Tasks: []extension.Task{task}, UpToDate: map[string]bool{task.ID: true}}
 	}
 	for _, state := range []swarm.TaskState{swarm.TaskStateStarting, swarm.TaskStateRunning} {
 		err := r.advance(t.Context(), map[string]progress.Snapshot{
@@ -60,7 +61,7 @@ func TestAdvance_failsIfAnotherClientReplacesTheSpec(t *testing.T) {
 func TestAdvance_warnsOfAPausedNodeAlsoWithoutAChange(t *testing.T) {
 	var out strings.Builder
 	r := &rollout{Deployment: &Deployment{cfg: Config{Progress: &out}}, steps: []*step{{Service: &plan.Service{Name: "web"}}}}
-	web := progress.Snapshot{Tasks: []swarm.Task{{NodeID: "a"}}, Paused: map[string]bool{"a": true}}
+	web := progress.Snapshot{Tasks: []extension.Task{{Task: swarm.Task{NodeID: "a"}}}, Paused: map[string]bool{"a": true}}
 	web.Service.Spec.Mode.Global = &swarm.GlobalService{}
 	err := r.advance(t.Context(), map[string]progress.Snapshot{"web": web})
 	if err != nil || !strings.Contains(out.String(), "1 on paused nodes") {
@@ -183,8 +184,8 @@ func TestAdvance_stopsNeitherARunningJobNorItsDatabase(t *testing.T) {
 		for _, s := range forward.steps {
 			s.Action, s.sent = plan.Create, true
 		}
-		running := progress.Snapshot{Tasks: []swarm.Task{{Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}}
-		job := progress.Snapshot{Service: swarm.Service{JobStatus: &swarm.JobStatus{}}, Tasks: []swarm.Task{{Status: c.migration}}}
+		running := progress.Snapshot{Tasks: []extension.Task{{Task: swarm.Task{Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}}}
+		job := progress.Snapshot{Service: swarm.Service{JobStatus: &swarm.JobStatus{}}, Tasks: []extension.Task{{Task: swarm.Task{Status: c.migration}}}}
 		err := forward.reversed().advance(t.Context(), map[string]progress.Snapshot{"db": running, "migrate": job, "web": running})
 		if got := strings.Join(removed, " "); err != nil || got != c.want {
 			t.Errorf("with a migration that is %s: removed %q, %v, want %q", c.migration.State, got, err, c.want)

@@ -59,8 +59,8 @@ func (d *Deployment) readUser(ctx context.Context, s *plan.State) (err error) {
 }
 
 func (d *Deployment) readTasks(ctx context.Context, s *plan.State) error {
-	tasks, err := d.api.TaskList(ctx, client.TaskListOptions{Filters: d.inStack()})
-	s.Tasks = tasks.Items
+	tasks, err := d.api.Tasks(ctx, d.inStack())
+	s.Tasks = tasks
 	return err
 }
 

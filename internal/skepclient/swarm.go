@@ -7,12 +7,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/skep/skep/internal/multiengine/info"
 	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/network"
 )
 
@@ -29,7 +28,7 @@ func (r response) server() string {
 }
 
 // WatchLine is a line of a watch. Its task has only the fields that lists need.
-type WatchLine = swarmapi.WatchLine[swarm.Task]
+type WatchLine = swarmapi.WatchLine[extension.Task]
 
 // Watch returns a stream with all objects of the swarm and their changes, and the manager's name and version.
 func (c *Client) Watch(ctx context.Context) (_ *Lines[WatchLine], server string, _ error) {

@@ -736,6 +736,196 @@ func (UpdateStatus_Reason) EnumDescriptor() ([]byte, []int) {
 	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{20, 1}
 }
 
+type Cause_Kind int32
+
+const (
+	Cause_NONE Cause_Kind = 0
+	// An error that skep does not know.
+	Cause_OTHER Cause_Kind = 1
+	// Why a node cannot take a task. Only a Refusal has these kinds.
+	Cause_NODES_UNAVAILABLE      Cause_Kind = 10
+	Cause_INSUFFICIENT_RESOURCES Cause_Kind = 11
+	Cause_MISSING_PLUGIN         Cause_Kind = 12
+	Cause_NO_RUN_OPTIONS         Cause_Kind = 13
+	Cause_NO_BOUND_PORTS         Cause_Kind = 14
+	Cause_NO_READ_SOCKET         Cause_Kind = 15
+	Cause_CONSTRAINTS_NOT_MET    Cause_Kind = 16
+	Cause_NO_CLUSTER_SOCKET      Cause_Kind = 17
+	Cause_UNSUPPORTED_PLATFORM   Cause_Kind = 18
+	Cause_HOST_PORT_IN_USE       Cause_Kind = 19
+	Cause_MAX_REPLICAS_PER_NODE  Cause_Kind = 20
+	Cause_NO_CLUSTER_VOLUMES     Cause_Kind = 21
+	// Only managers find these.
+	Cause_NO_SUITABLE_NODE  Cause_Kind = 40
+	Cause_WAITS_FOR_SERVICE Cause_Kind = 41
+	// The node has returned, and has yet to report its tasks.
+	Cause_WAITS_FOR_NODE Cause_Kind = 42
+	// The task waits until the volume's node is back, or a user decides.
+	Cause_WAITS_FOR_VOLUME Cause_Kind = 43
+	// Another service publishes the port.
+	Cause_PORT_PUBLISHED Cause_Kind = 44
+	Cause_NETWORK_FULL   Cause_Kind = 45
+	Cause_ADDRESS_TAKEN  Cause_Kind = 46
+	// The task cannot stay on its node. It has not failed.
+	Cause_EVICTED Cause_Kind = 47
+	// The volume is being moved, or its previous writer is stopping.
+	Cause_VOLUME_BUSY     Cause_Kind = 60
+	Cause_NOT_HEALTHY_YET Cause_Kind = 61
+	// The task runs, but accepts no connections on its ports yet.
+	Cause_NOT_LISTENING_YET Cause_Kind = 62
+	// The task has probably ended because its engine or machine went down.
+	Cause_ENGINE_STOPPED Cause_Kind = 70
+	Cause_EXITED         Cause_Kind = 71
+	Cause_OUT_OF_MEMORY  Cause_Kind = 72
+	Cause_UNHEALTHY      Cause_Kind = 73
+	Cause_NO_CONNECTIONS Cause_Kind = 74
+	Cause_DISK_FULL      Cause_Kind = 75
+	// Another container has the port.
+	Cause_PORT_ALLOCATED Cause_Kind = 76
+	// Another program has the port.
+	Cause_ADDRESS_IN_USE      Cause_Kind = 77
+	Cause_IMAGE_MISSING       Cause_Kind = 78
+	Cause_TAG_UNKNOWN         Cause_Kind = 79
+	Cause_PULL_DENIED         Cause_Kind = 80
+	Cause_PULL_UNAUTHORIZED   Cause_Kind = 81
+	Cause_PULL_RATE_LIMITED   Cause_Kind = 82
+	Cause_PULL_FAILED         Cause_Kind = 83
+	Cause_BIND_SOURCE_MISSING Cause_Kind = 84
+	Cause_MOUNT_FAILED        Cause_Kind = 85
+	Cause_WRONG_ARCHITECTURE  Cause_Kind = 86
+	Cause_COMMAND_NOT_FOUND   Cause_Kind = 87
+	Cause_COMMAND_FAILED      Cause_Kind = 88
+	Cause_SECRET_MISSING      Cause_Kind = 89
+	Cause_NETWORK_FAILED      Cause_Kind = 90
+)
+
+// Enum value maps for Cause_Kind.
+var (
+	Cause_Kind_name = map[int32]string{
+		0:  "NONE",
+		1:  "OTHER",
+		10: "NODES_UNAVAILABLE",
+		11: "INSUFFICIENT_RESOURCES",
+		12: "MISSING_PLUGIN",
+		13: "NO_RUN_OPTIONS",
+		14: "NO_BOUND_PORTS",
+		15: "NO_READ_SOCKET",
+		16: "CONSTRAINTS_NOT_MET",
+		17: "NO_CLUSTER_SOCKET",
+		18: "UNSUPPORTED_PLATFORM",
+		19: "HOST_PORT_IN_USE",
+		20: "MAX_REPLICAS_PER_NODE",
+		21: "NO_CLUSTER_VOLUMES",
+		40: "NO_SUITABLE_NODE",
+		41: "WAITS_FOR_SERVICE",
+		42: "WAITS_FOR_NODE",
+		43: "WAITS_FOR_VOLUME",
+		44: "PORT_PUBLISHED",
+		45: "NETWORK_FULL",
+		46: "ADDRESS_TAKEN",
+		47: "EVICTED",
+		60: "VOLUME_BUSY",
+		61: "NOT_HEALTHY_YET",
+		62: "NOT_LISTENING_YET",
+		70: "ENGINE_STOPPED",
+		71: "EXITED",
+		72: "OUT_OF_MEMORY",
+		73: "UNHEALTHY",
+		74: "NO_CONNECTIONS",
+		75: "DISK_FULL",
+		76: "PORT_ALLOCATED",
+		77: "ADDRESS_IN_USE",
+		78: "IMAGE_MISSING",
+		79: "TAG_UNKNOWN",
+		80: "PULL_DENIED",
+		81: "PULL_UNAUTHORIZED",
+		82: "PULL_RATE_LIMITED",
+		83: "PULL_FAILED",
+		84: "BIND_SOURCE_MISSING",
+		85: "MOUNT_FAILED",
+		86: "WRONG_ARCHITECTURE",
+		87: "COMMAND_NOT_FOUND",
+		88: "COMMAND_FAILED",
+		89: "SECRET_MISSING",
+		90: "NETWORK_FAILED",
+	}
+	Cause_Kind_value = map[string]int32{
+		"NONE":                   0,
+		"OTHER":                  1,
+		"NODES_UNAVAILABLE":      10,
+		"INSUFFICIENT_RESOURCES": 11,
+		"MISSING_PLUGIN":         12,
+		"NO_RUN_OPTIONS":         13,
+		"NO_BOUND_PORTS":         14,
+		"NO_READ_SOCKET":         15,
+		"CONSTRAINTS_NOT_MET":    16,
+		"NO_CLUSTER_SOCKET":      17,
+		"UNSUPPORTED_PLATFORM":   18,
+		"HOST_PORT_IN_USE":       19,
+		"MAX_REPLICAS_PER_NODE":  20,
+		"NO_CLUSTER_VOLUMES":     21,
+		"NO_SUITABLE_NODE":       40,
+		"WAITS_FOR_SERVICE":      41,
+		"WAITS_FOR_NODE":         42,
+		"WAITS_FOR_VOLUME":       43,
+		"PORT_PUBLISHED":         44,
+		"NETWORK_FULL":           45,
+		"ADDRESS_TAKEN":          46,
+		"EVICTED":                47,
+		"VOLUME_BUSY":            60,
+		"NOT_HEALTHY_YET":        61,
+		"NOT_LISTENING_YET":      62,
+		"ENGINE_STOPPED":         70,
+		"EXITED":                 71,
+		"OUT_OF_MEMORY":          72,
+		"UNHEALTHY":              73,
+		"NO_CONNECTIONS":         74,
+		"DISK_FULL":              75,
+		"PORT_ALLOCATED":         76,
+		"ADDRESS_IN_USE":         77,
+		"IMAGE_MISSING":          78,
+		"TAG_UNKNOWN":            79,
+		"PULL_DENIED":            80,
+		"PULL_UNAUTHORIZED":      81,
+		"PULL_RATE_LIMITED":      82,
+		"PULL_FAILED":            83,
+		"BIND_SOURCE_MISSING":    84,
+		"MOUNT_FAILED":           85,
+		"WRONG_ARCHITECTURE":     86,
+		"COMMAND_NOT_FOUND":      87,
+		"COMMAND_FAILED":         88,
+		"SECRET_MISSING":         89,
+		"NETWORK_FAILED":         90,
+	}
+)
+
+func (x Cause_Kind) Enum() *Cause_Kind {
+	p := new(Cause_Kind)
+	*p = x
+	return p
+}
+
+func (x Cause_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Cause_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_swarm_v1_types_proto_enumTypes[13].Descriptor()
+}
+
+func (Cause_Kind) Type() protoreflect.EnumType {
+	return &file_api_swarm_v1_types_proto_enumTypes[13]
+}
+
+func (x Cause_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Cause_Kind.Descriptor instead.
+func (Cause_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{24, 0}
+}
+
 type IPAMConfig_AddressFamily int32
 
 const (
@@ -769,11 +959,11 @@ func (x IPAMConfig_AddressFamily) String() string {
 }
 
 func (IPAMConfig_AddressFamily) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[13].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[14].Descriptor()
 }
 
 func (IPAMConfig_AddressFamily) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[13]
+	return &file_api_swarm_v1_types_proto_enumTypes[14]
 }
 
 func (x IPAMConfig_AddressFamily) Number() protoreflect.EnumNumber {
@@ -782,7 +972,7 @@ func (x IPAMConfig_AddressFamily) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use IPAMConfig_AddressFamily.Descriptor instead.
 func (IPAMConfig_AddressFamily) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{25, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{26, 0}
 }
 
 type PortConfig_Protocol int32
@@ -818,11 +1008,11 @@ func (x PortConfig_Protocol) String() string {
 }
 
 func (PortConfig_Protocol) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[14].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[15].Descriptor()
 }
 
 func (PortConfig_Protocol) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[14]
+	return &file_api_swarm_v1_types_proto_enumTypes[15]
 }
 
 func (x PortConfig_Protocol) Number() protoreflect.EnumNumber {
@@ -831,7 +1021,7 @@ func (x PortConfig_Protocol) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PortConfig_Protocol.Descriptor instead.
 func (PortConfig_Protocol) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{26, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{27, 0}
 }
 
 type PortConfig_PublishMode int32
@@ -866,11 +1056,11 @@ func (x PortConfig_PublishMode) String() string {
 }
 
 func (PortConfig_PublishMode) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[15].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[16].Descriptor()
 }
 
 func (PortConfig_PublishMode) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[15]
+	return &file_api_swarm_v1_types_proto_enumTypes[16]
 }
 
 func (x PortConfig_PublishMode) Number() protoreflect.EnumNumber {
@@ -879,7 +1069,7 @@ func (x PortConfig_PublishMode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PortConfig_PublishMode.Descriptor instead.
 func (PortConfig_PublishMode) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{26, 1}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{27, 1}
 }
 
 type IssuanceStatus_State int32
@@ -927,11 +1117,11 @@ func (x IssuanceStatus_State) String() string {
 }
 
 func (IssuanceStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[16].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[17].Descriptor()
 }
 
 func (IssuanceStatus_State) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[16]
+	return &file_api_swarm_v1_types_proto_enumTypes[17]
 }
 
 func (x IssuanceStatus_State) Number() protoreflect.EnumNumber {
@@ -940,7 +1130,7 @@ func (x IssuanceStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use IssuanceStatus_State.Descriptor instead.
 func (IssuanceStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{31, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{32, 0}
 }
 
 type ExternalCA_CAProtocol int32
@@ -970,11 +1160,11 @@ func (x ExternalCA_CAProtocol) String() string {
 }
 
 func (ExternalCA_CAProtocol) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[17].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[18].Descriptor()
 }
 
 func (ExternalCA_CAProtocol) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[17]
+	return &file_api_swarm_v1_types_proto_enumTypes[18]
 }
 
 func (x ExternalCA_CAProtocol) Number() protoreflect.EnumNumber {
@@ -983,7 +1173,7 @@ func (x ExternalCA_CAProtocol) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ExternalCA_CAProtocol.Descriptor instead.
 func (ExternalCA_CAProtocol) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{33, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{34, 0}
 }
 
 type EncryptionKey_Algorithm int32
@@ -1013,11 +1203,11 @@ func (x EncryptionKey_Algorithm) String() string {
 }
 
 func (EncryptionKey_Algorithm) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[18].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[19].Descriptor()
 }
 
 func (EncryptionKey_Algorithm) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[18]
+	return &file_api_swarm_v1_types_proto_enumTypes[19]
 }
 
 func (x EncryptionKey_Algorithm) Number() protoreflect.EnumNumber {
@@ -1026,7 +1216,7 @@ func (x EncryptionKey_Algorithm) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use EncryptionKey_Algorithm.Descriptor instead.
 func (EncryptionKey_Algorithm) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{46, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{47, 0}
 }
 
 type MaybeEncryptedRecord_Algorithm int32
@@ -1062,11 +1252,11 @@ func (x MaybeEncryptedRecord_Algorithm) String() string {
 }
 
 func (MaybeEncryptedRecord_Algorithm) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[19].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[20].Descriptor()
 }
 
 func (MaybeEncryptedRecord_Algorithm) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[19]
+	return &file_api_swarm_v1_types_proto_enumTypes[20]
 }
 
 func (x MaybeEncryptedRecord_Algorithm) Number() protoreflect.EnumNumber {
@@ -1075,7 +1265,7 @@ func (x MaybeEncryptedRecord_Algorithm) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MaybeEncryptedRecord_Algorithm.Descriptor instead.
 func (MaybeEncryptedRecord_Algorithm) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{54, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{55, 0}
 }
 
 type Privileges_SeccompOpts_SeccompMode int32
@@ -1111,11 +1301,11 @@ func (x Privileges_SeccompOpts_SeccompMode) String() string {
 }
 
 func (Privileges_SeccompOpts_SeccompMode) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[20].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[21].Descriptor()
 }
 
 func (Privileges_SeccompOpts_SeccompMode) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[20]
+	return &file_api_swarm_v1_types_proto_enumTypes[21]
 }
 
 func (x Privileges_SeccompOpts_SeccompMode) Number() protoreflect.EnumNumber {
@@ -1124,7 +1314,7 @@ func (x Privileges_SeccompOpts_SeccompMode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Privileges_SeccompOpts_SeccompMode.Descriptor instead.
 func (Privileges_SeccompOpts_SeccompMode) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{56, 2, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{57, 2, 0}
 }
 
 type Privileges_AppArmorOpts_AppArmorMode int32
@@ -1157,11 +1347,11 @@ func (x Privileges_AppArmorOpts_AppArmorMode) String() string {
 }
 
 func (Privileges_AppArmorOpts_AppArmorMode) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[21].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[22].Descriptor()
 }
 
 func (Privileges_AppArmorOpts_AppArmorMode) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[21]
+	return &file_api_swarm_v1_types_proto_enumTypes[22]
 }
 
 func (x Privileges_AppArmorOpts_AppArmorMode) Number() protoreflect.EnumNumber {
@@ -1170,7 +1360,7 @@ func (x Privileges_AppArmorOpts_AppArmorMode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Privileges_AppArmorOpts_AppArmorMode.Descriptor instead.
 func (Privileges_AppArmorOpts_AppArmorMode) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{56, 3, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{57, 3, 0}
 }
 
 type VolumeAccessMode_Scope int32
@@ -1203,11 +1393,11 @@ func (x VolumeAccessMode_Scope) String() string {
 }
 
 func (VolumeAccessMode_Scope) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[22].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[23].Descriptor()
 }
 
 func (VolumeAccessMode_Scope) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[22]
+	return &file_api_swarm_v1_types_proto_enumTypes[23]
 }
 
 func (x VolumeAccessMode_Scope) Number() protoreflect.EnumNumber {
@@ -1216,7 +1406,7 @@ func (x VolumeAccessMode_Scope) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use VolumeAccessMode_Scope.Descriptor instead.
 func (VolumeAccessMode_Scope) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{58, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{59, 0}
 }
 
 type VolumeAccessMode_Sharing int32
@@ -1255,11 +1445,11 @@ func (x VolumeAccessMode_Sharing) String() string {
 }
 
 func (VolumeAccessMode_Sharing) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[23].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[24].Descriptor()
 }
 
 func (VolumeAccessMode_Sharing) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[23]
+	return &file_api_swarm_v1_types_proto_enumTypes[24]
 }
 
 func (x VolumeAccessMode_Sharing) Number() protoreflect.EnumNumber {
@@ -1268,7 +1458,7 @@ func (x VolumeAccessMode_Sharing) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use VolumeAccessMode_Sharing.Descriptor instead.
 func (VolumeAccessMode_Sharing) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{58, 1}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{59, 1}
 }
 
 type VolumePublishStatus_State int32
@@ -1307,11 +1497,11 @@ func (x VolumePublishStatus_State) String() string {
 }
 
 func (VolumePublishStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[24].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[25].Descriptor()
 }
 
 func (VolumePublishStatus_State) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[24]
+	return &file_api_swarm_v1_types_proto_enumTypes[25]
 }
 
 func (x VolumePublishStatus_State) Number() protoreflect.EnumNumber {
@@ -1320,7 +1510,7 @@ func (x VolumePublishStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use VolumePublishStatus_State.Descriptor instead.
 func (VolumePublishStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{60, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{61, 0}
 }
 
 type VolumeCapability_AccessMode_Mode int32
@@ -1365,11 +1555,11 @@ func (x VolumeCapability_AccessMode_Mode) String() string {
 }
 
 func (VolumeCapability_AccessMode_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_api_swarm_v1_types_proto_enumTypes[25].Descriptor()
+	return file_api_swarm_v1_types_proto_enumTypes[26].Descriptor()
 }
 
 func (VolumeCapability_AccessMode_Mode) Type() protoreflect.EnumType {
-	return &file_api_swarm_v1_types_proto_enumTypes[25]
+	return &file_api_swarm_v1_types_proto_enumTypes[26]
 }
 
 func (x VolumeCapability_AccessMode_Mode) Number() protoreflect.EnumNumber {
@@ -1378,7 +1568,7 @@ func (x VolumeCapability_AccessMode_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use VolumeCapability_AccessMode_Mode.Descriptor instead.
 func (VolumeCapability_AccessMode_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{67, 2, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{68, 2, 0}
 }
 
 // Version of an object: grows with every change to it, and is never above the
@@ -2879,8 +3069,13 @@ type TaskStatus struct {
 	RuntimeStatus isTaskStatus_RuntimeStatus `protobuf_oneof:"runtime_status"`
 	PortStatus    *PortStatus                `protobuf:"bytes,6,opt,name=port_status,json=portStatus,proto3" json:"port_status,omitempty"`
 	// The node ID of the manager that stored the status.
-	AppliedBy     string                 `protobuf:"bytes,7,opt,name=applied_by,json=appliedBy,proto3" json:"applied_by,omitempty"`
-	AppliedAt     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=applied_at,json=appliedAt,proto3" json:"applied_at,omitempty"`
+	AppliedBy string                 `protobuf:"bytes,7,opt,name=applied_by,json=appliedBy,proto3" json:"applied_by,omitempty"`
+	AppliedAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=applied_at,json=appliedAt,proto3" json:"applied_at,omitempty"`
+	// Only skep has these fields. Use extension.SetCause and extension.CauseOf, which also knows the statuses of older
+	// releases.
+	Cause *Cause `protobuf:"bytes,1000,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The CRC-32 (IEEE) of message and err at the time when cause was set.
+	CauseChecksum uint32 `protobuf:"fixed32,1001,opt,name=cause_checksum,json=causeChecksum,proto3" json:"cause_checksum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2980,6 +3175,20 @@ func (x *TaskStatus) GetAppliedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *TaskStatus) GetCause() *Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return nil
+}
+
+func (x *TaskStatus) GetCauseChecksum() uint32 {
+	if x != nil {
+		return x.CauseChecksum
+	}
+	return 0
+}
+
 type isTaskStatus_RuntimeStatus interface {
 	isTaskStatus_RuntimeStatus()
 }
@@ -2989,6 +3198,105 @@ type TaskStatus_Container struct {
 }
 
 func (*TaskStatus_Container) isTaskStatus_RuntimeStatus() {}
+
+// Only skep has this message: why a task waits or has failed. The Docker API shows it as JSON, so the names of its
+// fields and kinds must not change. docs/reference/api.md has the subject of each kind.
+type Cause struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  Cause_Kind             `protobuf:"varint,1,opt,name=kind,json=Kind,proto3,enum=docker.swarmkit.v1.Cause_Kind" json:"kind,omitempty"`
+	// The volume, service, image, port ... that the kind is about. It is empty if it is unknown.
+	Subject string `protobuf:"bytes,2,opt,name=subject,json=Subject,proto3" json:"subject,omitempty"`
+	// The node that the task waits for.
+	NodeId string `protobuf:"bytes,3,opt,name=node_id,json=NodeID,proto3" json:"node_id,omitempty"`
+	// Of NO_SUITABLE_NODE. The refusal of most nodes comes first.
+	Refusals []*Cause_Refusal `protobuf:"bytes,4,rep,name=refusals,json=Refusals,proto3" json:"refusals,omitempty"`
+	// Not 0 if the task's program has run, and has ended with an error.
+	ExitCode int32 `protobuf:"varint,5,opt,name=exit_code,json=ExitCode,proto3" json:"exit_code,omitempty"`
+	// If one of these is set, the error of the status is only a notice.
+	ImageNotice   bool `protobuf:"varint,6,opt,name=image_notice,json=ImageNotice,proto3" json:"image_notice,omitempty"`
+	DataNotice    bool `protobuf:"varint,7,opt,name=data_notice,json=DataNotice,proto3" json:"data_notice,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cause) Reset() {
+	*x = Cause{}
+	mi := &file_api_swarm_v1_types_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cause) ProtoMessage() {}
+
+func (x *Cause) ProtoReflect() protoreflect.Message {
+	mi := &file_api_swarm_v1_types_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cause.ProtoReflect.Descriptor instead.
+func (*Cause) Descriptor() ([]byte, []int) {
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *Cause) GetKind() Cause_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return Cause_NONE
+}
+
+func (x *Cause) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Cause) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *Cause) GetRefusals() []*Cause_Refusal {
+	if x != nil {
+		return x.Refusals
+	}
+	return nil
+}
+
+func (x *Cause) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *Cause) GetImageNotice() bool {
+	if x != nil {
+		return x.ImageNotice
+	}
+	return false
+}
+
+func (x *Cause) GetDataNotice() bool {
+	if x != nil {
+		return x.DataNotice
+	}
+	return false
+}
 
 type NetworkAttachmentConfig struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3003,7 +3311,7 @@ type NetworkAttachmentConfig struct {
 
 func (x *NetworkAttachmentConfig) Reset() {
 	*x = NetworkAttachmentConfig{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[24]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3015,7 +3323,7 @@ func (x *NetworkAttachmentConfig) String() string {
 func (*NetworkAttachmentConfig) ProtoMessage() {}
 
 func (x *NetworkAttachmentConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[24]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3028,7 +3336,7 @@ func (x *NetworkAttachmentConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkAttachmentConfig.ProtoReflect.Descriptor instead.
 func (*NetworkAttachmentConfig) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *NetworkAttachmentConfig) GetTarget() string {
@@ -3072,7 +3380,7 @@ type IPAMConfig struct {
 
 func (x *IPAMConfig) Reset() {
 	*x = IPAMConfig{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[25]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3084,7 +3392,7 @@ func (x *IPAMConfig) String() string {
 func (*IPAMConfig) ProtoMessage() {}
 
 func (x *IPAMConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[25]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3097,7 +3405,7 @@ func (x *IPAMConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IPAMConfig.ProtoReflect.Descriptor instead.
 func (*IPAMConfig) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *IPAMConfig) GetFamily() IPAMConfig_AddressFamily {
@@ -3149,7 +3457,7 @@ type PortConfig struct {
 
 func (x *PortConfig) Reset() {
 	*x = PortConfig{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[26]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3161,7 +3469,7 @@ func (x *PortConfig) String() string {
 func (*PortConfig) ProtoMessage() {}
 
 func (x *PortConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[26]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3174,7 +3482,7 @@ func (x *PortConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortConfig.ProtoReflect.Descriptor instead.
 func (*PortConfig) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PortConfig) GetName() string {
@@ -3222,7 +3530,7 @@ type Driver struct {
 
 func (x *Driver) Reset() {
 	*x = Driver{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[27]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3234,7 +3542,7 @@ func (x *Driver) String() string {
 func (*Driver) ProtoMessage() {}
 
 func (x *Driver) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[27]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3247,7 +3555,7 @@ func (x *Driver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Driver.ProtoReflect.Descriptor instead.
 func (*Driver) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Driver) GetName() string {
@@ -3274,7 +3582,7 @@ type IPAMOptions struct {
 
 func (x *IPAMOptions) Reset() {
 	*x = IPAMOptions{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[28]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3286,7 +3594,7 @@ func (x *IPAMOptions) String() string {
 func (*IPAMOptions) ProtoMessage() {}
 
 func (x *IPAMOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[28]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3299,7 +3607,7 @@ func (x *IPAMOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IPAMOptions.ProtoReflect.Descriptor instead.
 func (*IPAMOptions) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *IPAMOptions) GetDriver() *Driver {
@@ -3327,7 +3635,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[29]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3339,7 +3647,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[29]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3352,7 +3660,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Peer) GetNodeId() string {
@@ -3380,7 +3688,7 @@ type WeightedPeer struct {
 
 func (x *WeightedPeer) Reset() {
 	*x = WeightedPeer{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[30]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3392,7 +3700,7 @@ func (x *WeightedPeer) String() string {
 func (*WeightedPeer) ProtoMessage() {}
 
 func (x *WeightedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[30]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3405,7 +3713,7 @@ func (x *WeightedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WeightedPeer.ProtoReflect.Descriptor instead.
 func (*WeightedPeer) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WeightedPeer) GetPeer() *Peer {
@@ -3432,7 +3740,7 @@ type IssuanceStatus struct {
 
 func (x *IssuanceStatus) Reset() {
 	*x = IssuanceStatus{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[31]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3444,7 +3752,7 @@ func (x *IssuanceStatus) String() string {
 func (*IssuanceStatus) ProtoMessage() {}
 
 func (x *IssuanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[31]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3457,7 +3765,7 @@ func (x *IssuanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssuanceStatus.ProtoReflect.Descriptor instead.
 func (*IssuanceStatus) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{31}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *IssuanceStatus) GetState() IssuanceStatus_State {
@@ -3483,7 +3791,7 @@ type AcceptancePolicy struct {
 
 func (x *AcceptancePolicy) Reset() {
 	*x = AcceptancePolicy{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[32]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3495,7 +3803,7 @@ func (x *AcceptancePolicy) String() string {
 func (*AcceptancePolicy) ProtoMessage() {}
 
 func (x *AcceptancePolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[32]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3508,7 +3816,7 @@ func (x *AcceptancePolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptancePolicy.ProtoReflect.Descriptor instead.
 func (*AcceptancePolicy) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{32}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AcceptancePolicy) GetPolicies() []*AcceptancePolicy_RoleAdmissionPolicy {
@@ -3532,7 +3840,7 @@ type ExternalCA struct {
 
 func (x *ExternalCA) Reset() {
 	*x = ExternalCA{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[33]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3544,7 +3852,7 @@ func (x *ExternalCA) String() string {
 func (*ExternalCA) ProtoMessage() {}
 
 func (x *ExternalCA) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[33]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3557,7 +3865,7 @@ func (x *ExternalCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExternalCA.ProtoReflect.Descriptor instead.
 func (*ExternalCA) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{33}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExternalCA) GetProtocol() ExternalCA_CAProtocol {
@@ -3604,7 +3912,7 @@ type CAConfig struct {
 
 func (x *CAConfig) Reset() {
 	*x = CAConfig{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[34]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3616,7 +3924,7 @@ func (x *CAConfig) String() string {
 func (*CAConfig) ProtoMessage() {}
 
 func (x *CAConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[34]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3629,7 +3937,7 @@ func (x *CAConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CAConfig.ProtoReflect.Descriptor instead.
 func (*CAConfig) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{34}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CAConfig) GetNodeCertExpiry() *durationpb.Duration {
@@ -3677,7 +3985,7 @@ type OrchestrationConfig struct {
 
 func (x *OrchestrationConfig) Reset() {
 	*x = OrchestrationConfig{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[35]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3689,7 +3997,7 @@ func (x *OrchestrationConfig) String() string {
 func (*OrchestrationConfig) ProtoMessage() {}
 
 func (x *OrchestrationConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[35]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3702,7 +4010,7 @@ func (x *OrchestrationConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrchestrationConfig.ProtoReflect.Descriptor instead.
 func (*OrchestrationConfig) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{35}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *OrchestrationConfig) GetTaskHistoryRetentionLimit() int64 {
@@ -3721,7 +4029,7 @@ type TaskDefaults struct {
 
 func (x *TaskDefaults) Reset() {
 	*x = TaskDefaults{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[36]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3733,7 +4041,7 @@ func (x *TaskDefaults) String() string {
 func (*TaskDefaults) ProtoMessage() {}
 
 func (x *TaskDefaults) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[36]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3746,7 +4054,7 @@ func (x *TaskDefaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskDefaults.ProtoReflect.Descriptor instead.
 func (*TaskDefaults) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{36}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TaskDefaults) GetLogDriver() *Driver {
@@ -3765,7 +4073,7 @@ type DispatcherConfig struct {
 
 func (x *DispatcherConfig) Reset() {
 	*x = DispatcherConfig{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[37]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3777,7 +4085,7 @@ func (x *DispatcherConfig) String() string {
 func (*DispatcherConfig) ProtoMessage() {}
 
 func (x *DispatcherConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[37]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3790,7 +4098,7 @@ func (x *DispatcherConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DispatcherConfig.ProtoReflect.Descriptor instead.
 func (*DispatcherConfig) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{37}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DispatcherConfig) GetHeartbeatPeriod() *durationpb.Duration {
@@ -3817,7 +4125,7 @@ type RaftConfig struct {
 
 func (x *RaftConfig) Reset() {
 	*x = RaftConfig{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[38]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +4137,7 @@ func (x *RaftConfig) String() string {
 func (*RaftConfig) ProtoMessage() {}
 
 func (x *RaftConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[38]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +4150,7 @@ func (x *RaftConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftConfig.ProtoReflect.Descriptor instead.
 func (*RaftConfig) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{38}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RaftConfig) GetSnapshotInterval() uint64 {
@@ -3890,7 +4198,7 @@ type EncryptionConfig struct {
 
 func (x *EncryptionConfig) Reset() {
 	*x = EncryptionConfig{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[39]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3902,7 +4210,7 @@ func (x *EncryptionConfig) String() string {
 func (*EncryptionConfig) ProtoMessage() {}
 
 func (x *EncryptionConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[39]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3915,7 +4223,7 @@ func (x *EncryptionConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptionConfig.ProtoReflect.Descriptor instead.
 func (*EncryptionConfig) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{39}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *EncryptionConfig) GetAutoLockManagers() bool {
@@ -3935,7 +4243,7 @@ type SpreadOver struct {
 
 func (x *SpreadOver) Reset() {
 	*x = SpreadOver{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[40]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3947,7 +4255,7 @@ func (x *SpreadOver) String() string {
 func (*SpreadOver) ProtoMessage() {}
 
 func (x *SpreadOver) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[40]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3960,7 +4268,7 @@ func (x *SpreadOver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpreadOver.ProtoReflect.Descriptor instead.
 func (*SpreadOver) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{40}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SpreadOver) GetSpreadDescriptor() string {
@@ -3982,7 +4290,7 @@ type PlacementPreference struct {
 
 func (x *PlacementPreference) Reset() {
 	*x = PlacementPreference{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[41]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3994,7 +4302,7 @@ func (x *PlacementPreference) String() string {
 func (*PlacementPreference) ProtoMessage() {}
 
 func (x *PlacementPreference) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[41]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4007,7 +4315,7 @@ func (x *PlacementPreference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementPreference.ProtoReflect.Descriptor instead.
 func (*PlacementPreference) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{41}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PlacementPreference) GetPreference() isPlacementPreference_Preference {
@@ -4048,7 +4356,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[42]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4060,7 +4368,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[42]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4073,7 +4381,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{42}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Placement) GetConstraints() []string {
@@ -4114,7 +4422,7 @@ type JoinTokens struct {
 
 func (x *JoinTokens) Reset() {
 	*x = JoinTokens{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[43]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4126,7 +4434,7 @@ func (x *JoinTokens) String() string {
 func (*JoinTokens) ProtoMessage() {}
 
 func (x *JoinTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[43]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4139,7 +4447,7 @@ func (x *JoinTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinTokens.ProtoReflect.Descriptor instead.
 func (*JoinTokens) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{43}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *JoinTokens) GetWorker() string {
@@ -4175,7 +4483,7 @@ type RootCA struct {
 
 func (x *RootCA) Reset() {
 	*x = RootCA{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[44]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4187,7 +4495,7 @@ func (x *RootCA) String() string {
 func (*RootCA) ProtoMessage() {}
 
 func (x *RootCA) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[44]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4200,7 +4508,7 @@ func (x *RootCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootCA.ProtoReflect.Descriptor instead.
 func (*RootCA) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{44}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RootCA) GetCaKey() []byte {
@@ -4264,7 +4572,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[45]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4276,7 +4584,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[45]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4289,7 +4597,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{45}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Certificate) GetRole() NodeRole {
@@ -4348,7 +4656,7 @@ type EncryptionKey struct {
 
 func (x *EncryptionKey) Reset() {
 	*x = EncryptionKey{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[46]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4360,7 +4668,7 @@ func (x *EncryptionKey) String() string {
 func (*EncryptionKey) ProtoMessage() {}
 
 func (x *EncryptionKey) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[46]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4373,7 +4681,7 @@ func (x *EncryptionKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptionKey.ProtoReflect.Descriptor instead.
 func (*EncryptionKey) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{46}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *EncryptionKey) GetSubsystem() string {
@@ -4417,7 +4725,7 @@ type ManagerStatus struct {
 
 func (x *ManagerStatus) Reset() {
 	*x = ManagerStatus{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[47]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4429,7 +4737,7 @@ func (x *ManagerStatus) String() string {
 func (*ManagerStatus) ProtoMessage() {}
 
 func (x *ManagerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[47]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4442,7 +4750,7 @@ func (x *ManagerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManagerStatus.ProtoReflect.Descriptor instead.
 func (*ManagerStatus) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{47}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ManagerStatus) GetRaftId() uint64 {
@@ -4486,7 +4794,7 @@ type FileTarget struct {
 
 func (x *FileTarget) Reset() {
 	*x = FileTarget{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[48]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4498,7 +4806,7 @@ func (x *FileTarget) String() string {
 func (*FileTarget) ProtoMessage() {}
 
 func (x *FileTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[48]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4511,7 +4819,7 @@ func (x *FileTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileTarget.ProtoReflect.Descriptor instead.
 func (*FileTarget) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{48}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *FileTarget) GetName() string {
@@ -4551,7 +4859,7 @@ type RuntimeTarget struct {
 
 func (x *RuntimeTarget) Reset() {
 	*x = RuntimeTarget{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[49]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4563,7 +4871,7 @@ func (x *RuntimeTarget) String() string {
 func (*RuntimeTarget) ProtoMessage() {}
 
 func (x *RuntimeTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[49]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4576,7 +4884,7 @@ func (x *RuntimeTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuntimeTarget.ProtoReflect.Descriptor instead.
 func (*RuntimeTarget) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{49}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{50}
 }
 
 type SecretReference struct {
@@ -4593,7 +4901,7 @@ type SecretReference struct {
 
 func (x *SecretReference) Reset() {
 	*x = SecretReference{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[50]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4605,7 +4913,7 @@ func (x *SecretReference) String() string {
 func (*SecretReference) ProtoMessage() {}
 
 func (x *SecretReference) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[50]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4618,7 +4926,7 @@ func (x *SecretReference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretReference.ProtoReflect.Descriptor instead.
 func (*SecretReference) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{50}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SecretReference) GetSecretId() string {
@@ -4676,7 +4984,7 @@ type ConfigReference struct {
 
 func (x *ConfigReference) Reset() {
 	*x = ConfigReference{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[51]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4688,7 +4996,7 @@ func (x *ConfigReference) String() string {
 func (*ConfigReference) ProtoMessage() {}
 
 func (x *ConfigReference) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[51]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4701,7 +5009,7 @@ func (x *ConfigReference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigReference.ProtoReflect.Descriptor instead.
 func (*ConfigReference) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{51}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ConfigReference) GetConfigId() string {
@@ -4769,7 +5077,7 @@ type BlacklistedCertificate struct {
 
 func (x *BlacklistedCertificate) Reset() {
 	*x = BlacklistedCertificate{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[52]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4781,7 +5089,7 @@ func (x *BlacklistedCertificate) String() string {
 func (*BlacklistedCertificate) ProtoMessage() {}
 
 func (x *BlacklistedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[52]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4794,7 +5102,7 @@ func (x *BlacklistedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlacklistedCertificate.ProtoReflect.Descriptor instead.
 func (*BlacklistedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{52}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *BlacklistedCertificate) GetExpiry() *timestamppb.Timestamp {
@@ -4818,7 +5126,7 @@ type HealthConfig struct {
 
 func (x *HealthConfig) Reset() {
 	*x = HealthConfig{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[53]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4830,7 +5138,7 @@ func (x *HealthConfig) String() string {
 func (*HealthConfig) ProtoMessage() {}
 
 func (x *HealthConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[53]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4843,7 +5151,7 @@ func (x *HealthConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthConfig.ProtoReflect.Descriptor instead.
 func (*HealthConfig) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{53}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *HealthConfig) GetTest() []string {
@@ -4900,7 +5208,7 @@ type MaybeEncryptedRecord struct {
 
 func (x *MaybeEncryptedRecord) Reset() {
 	*x = MaybeEncryptedRecord{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[54]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4912,7 +5220,7 @@ func (x *MaybeEncryptedRecord) String() string {
 func (*MaybeEncryptedRecord) ProtoMessage() {}
 
 func (x *MaybeEncryptedRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[54]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4925,7 +5233,7 @@ func (x *MaybeEncryptedRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaybeEncryptedRecord.ProtoReflect.Descriptor instead.
 func (*MaybeEncryptedRecord) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{54}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *MaybeEncryptedRecord) GetAlgorithm() MaybeEncryptedRecord_Algorithm {
@@ -4963,7 +5271,7 @@ type RootRotation struct {
 
 func (x *RootRotation) Reset() {
 	*x = RootRotation{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[55]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4975,7 +5283,7 @@ func (x *RootRotation) String() string {
 func (*RootRotation) ProtoMessage() {}
 
 func (x *RootRotation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[55]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4988,7 +5296,7 @@ func (x *RootRotation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RootRotation.ProtoReflect.Descriptor instead.
 func (*RootRotation) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{55}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RootRotation) GetCaCert() []byte {
@@ -5025,7 +5333,7 @@ type Privileges struct {
 
 func (x *Privileges) Reset() {
 	*x = Privileges{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[56]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5037,7 +5345,7 @@ func (x *Privileges) String() string {
 func (*Privileges) ProtoMessage() {}
 
 func (x *Privileges) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[56]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5050,7 +5358,7 @@ func (x *Privileges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Privileges.ProtoReflect.Descriptor instead.
 func (*Privileges) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{56}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Privileges) GetCredentialSpec() *Privileges_CredentialSpec {
@@ -5104,7 +5412,7 @@ type JobStatus struct {
 
 func (x *JobStatus) Reset() {
 	*x = JobStatus{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[57]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5116,7 +5424,7 @@ func (x *JobStatus) String() string {
 func (*JobStatus) ProtoMessage() {}
 
 func (x *JobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[57]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5129,7 +5437,7 @@ func (x *JobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStatus.ProtoReflect.Descriptor instead.
 func (*JobStatus) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{57}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *JobStatus) GetJobIteration() *Version {
@@ -5175,7 +5483,7 @@ type VolumeAccessMode struct {
 
 func (x *VolumeAccessMode) Reset() {
 	*x = VolumeAccessMode{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[58]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5187,7 +5495,7 @@ func (x *VolumeAccessMode) String() string {
 func (*VolumeAccessMode) ProtoMessage() {}
 
 func (x *VolumeAccessMode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[58]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5200,7 +5508,7 @@ func (x *VolumeAccessMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeAccessMode.ProtoReflect.Descriptor instead.
 func (*VolumeAccessMode) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{58}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *VolumeAccessMode) GetScope() VolumeAccessMode_Scope {
@@ -5268,7 +5576,7 @@ type VolumeSecret struct {
 
 func (x *VolumeSecret) Reset() {
 	*x = VolumeSecret{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[59]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5280,7 +5588,7 @@ func (x *VolumeSecret) String() string {
 func (*VolumeSecret) ProtoMessage() {}
 
 func (x *VolumeSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[59]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5293,7 +5601,7 @@ func (x *VolumeSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeSecret.ProtoReflect.Descriptor instead.
 func (*VolumeSecret) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{59}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *VolumeSecret) GetKey() string {
@@ -5322,7 +5630,7 @@ type VolumePublishStatus struct {
 
 func (x *VolumePublishStatus) Reset() {
 	*x = VolumePublishStatus{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[60]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5334,7 +5642,7 @@ func (x *VolumePublishStatus) String() string {
 func (*VolumePublishStatus) ProtoMessage() {}
 
 func (x *VolumePublishStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[60]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5347,7 +5655,7 @@ func (x *VolumePublishStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumePublishStatus.ProtoReflect.Descriptor instead.
 func (*VolumePublishStatus) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{60}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *VolumePublishStatus) GetNodeId() string {
@@ -5391,7 +5699,7 @@ type VolumeInfo struct {
 
 func (x *VolumeInfo) Reset() {
 	*x = VolumeInfo{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[61]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5403,7 +5711,7 @@ func (x *VolumeInfo) String() string {
 func (*VolumeInfo) ProtoMessage() {}
 
 func (x *VolumeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[61]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5416,7 +5724,7 @@ func (x *VolumeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeInfo.ProtoReflect.Descriptor instead.
 func (*VolumeInfo) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{61}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *VolumeInfo) GetCapacityBytes() int64 {
@@ -5457,7 +5765,7 @@ type CapacityRange struct {
 
 func (x *CapacityRange) Reset() {
 	*x = CapacityRange{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[62]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5469,7 +5777,7 @@ func (x *CapacityRange) String() string {
 func (*CapacityRange) ProtoMessage() {}
 
 func (x *CapacityRange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[62]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5482,7 +5790,7 @@ func (x *CapacityRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CapacityRange.ProtoReflect.Descriptor instead.
 func (*CapacityRange) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{62}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CapacityRange) GetRequiredBytes() int64 {
@@ -5514,7 +5822,7 @@ type VolumeAssignment struct {
 
 func (x *VolumeAssignment) Reset() {
 	*x = VolumeAssignment{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[63]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5526,7 +5834,7 @@ func (x *VolumeAssignment) String() string {
 func (*VolumeAssignment) ProtoMessage() {}
 
 func (x *VolumeAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[63]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5539,7 +5847,7 @@ func (x *VolumeAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeAssignment.ProtoReflect.Descriptor instead.
 func (*VolumeAssignment) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{63}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *VolumeAssignment) GetId() string {
@@ -5602,7 +5910,7 @@ type VolumeAttachment struct {
 
 func (x *VolumeAttachment) Reset() {
 	*x = VolumeAttachment{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[64]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5614,7 +5922,7 @@ func (x *VolumeAttachment) String() string {
 func (*VolumeAttachment) ProtoMessage() {}
 
 func (x *VolumeAttachment) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[64]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5627,7 +5935,7 @@ func (x *VolumeAttachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeAttachment.ProtoReflect.Descriptor instead.
 func (*VolumeAttachment) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{64}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *VolumeAttachment) GetId() string {
@@ -5661,7 +5969,7 @@ type TopologyRequirement struct {
 
 func (x *TopologyRequirement) Reset() {
 	*x = TopologyRequirement{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[65]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5673,7 +5981,7 @@ func (x *TopologyRequirement) String() string {
 func (*TopologyRequirement) ProtoMessage() {}
 
 func (x *TopologyRequirement) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[65]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5686,7 +5994,7 @@ func (x *TopologyRequirement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopologyRequirement.ProtoReflect.Descriptor instead.
 func (*TopologyRequirement) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{65}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *TopologyRequirement) GetRequisite() []*Topology {
@@ -5712,7 +6020,7 @@ type Topology struct {
 
 func (x *Topology) Reset() {
 	*x = Topology{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[66]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5724,7 +6032,7 @@ func (x *Topology) String() string {
 func (*Topology) ProtoMessage() {}
 
 func (x *Topology) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[66]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5737,7 +6045,7 @@ func (x *Topology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Topology.ProtoReflect.Descriptor instead.
 func (*Topology) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{66}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Topology) GetSegments() map[string]string {
@@ -5761,7 +6069,7 @@ type VolumeCapability struct {
 
 func (x *VolumeCapability) Reset() {
 	*x = VolumeCapability{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[67]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5773,7 +6081,7 @@ func (x *VolumeCapability) String() string {
 func (*VolumeCapability) ProtoMessage() {}
 
 func (x *VolumeCapability) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[67]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5786,7 +6094,7 @@ func (x *VolumeCapability) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCapability.ProtoReflect.Descriptor instead.
 func (*VolumeCapability) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{67}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *VolumeCapability) GetAccessType() isVolumeCapability_AccessType {
@@ -5850,7 +6158,7 @@ type Mount_BindOptions struct {
 
 func (x *Mount_BindOptions) Reset() {
 	*x = Mount_BindOptions{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[70]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5862,7 +6170,7 @@ func (x *Mount_BindOptions) String() string {
 func (*Mount_BindOptions) ProtoMessage() {}
 
 func (x *Mount_BindOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[70]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5925,7 +6233,7 @@ type Mount_VolumeOptions struct {
 
 func (x *Mount_VolumeOptions) Reset() {
 	*x = Mount_VolumeOptions{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[71]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5937,7 +6245,7 @@ func (x *Mount_VolumeOptions) String() string {
 func (*Mount_VolumeOptions) ProtoMessage() {}
 
 func (x *Mount_VolumeOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[71]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5994,7 +6302,7 @@ type Mount_TmpfsOptions struct {
 
 func (x *Mount_TmpfsOptions) Reset() {
 	*x = Mount_TmpfsOptions{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[72]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6006,7 +6314,7 @@ func (x *Mount_TmpfsOptions) String() string {
 func (*Mount_TmpfsOptions) ProtoMessage() {}
 
 func (x *Mount_TmpfsOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[72]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6043,6 +6351,59 @@ func (x *Mount_TmpfsOptions) GetOptions() string {
 	return ""
 }
 
+type Cause_Refusal struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  Cause_Kind             `protobuf:"varint,1,opt,name=kind,json=Kind,proto3,enum=docker.swarmkit.v1.Cause_Kind" json:"kind,omitempty"`
+	// The number of nodes, or 0 if it is unknown.
+	Nodes         int32 `protobuf:"varint,2,opt,name=nodes,json=Nodes,proto3" json:"nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cause_Refusal) Reset() {
+	*x = Cause_Refusal{}
+	mi := &file_api_swarm_v1_types_proto_msgTypes[76]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cause_Refusal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cause_Refusal) ProtoMessage() {}
+
+func (x *Cause_Refusal) ProtoReflect() protoreflect.Message {
+	mi := &file_api_swarm_v1_types_proto_msgTypes[76]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cause_Refusal.ProtoReflect.Descriptor instead.
+func (*Cause_Refusal) Descriptor() ([]byte, []int) {
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{24, 0}
+}
+
+func (x *Cause_Refusal) GetKind() Cause_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return Cause_NONE
+}
+
+func (x *Cause_Refusal) GetNodes() int32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return 0
+}
+
 type AcceptancePolicy_RoleAdmissionPolicy struct {
 	state         protoimpl.MessageState                       `protogen:"open.v1"`
 	Role          NodeRole                                     `protobuf:"varint,1,opt,name=role,proto3,enum=docker.swarmkit.v1.NodeRole" json:"role,omitempty"`
@@ -6054,7 +6415,7 @@ type AcceptancePolicy_RoleAdmissionPolicy struct {
 
 func (x *AcceptancePolicy_RoleAdmissionPolicy) Reset() {
 	*x = AcceptancePolicy_RoleAdmissionPolicy{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[78]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6066,7 +6427,7 @@ func (x *AcceptancePolicy_RoleAdmissionPolicy) String() string {
 func (*AcceptancePolicy_RoleAdmissionPolicy) ProtoMessage() {}
 
 func (x *AcceptancePolicy_RoleAdmissionPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[78]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6079,7 +6440,7 @@ func (x *AcceptancePolicy_RoleAdmissionPolicy) ProtoReflect() protoreflect.Messa
 
 // Deprecated: Use AcceptancePolicy_RoleAdmissionPolicy.ProtoReflect.Descriptor instead.
 func (*AcceptancePolicy_RoleAdmissionPolicy) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{32, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{33, 0}
 }
 
 func (x *AcceptancePolicy_RoleAdmissionPolicy) GetRole() NodeRole {
@@ -6113,7 +6474,7 @@ type AcceptancePolicy_RoleAdmissionPolicy_Secret struct {
 
 func (x *AcceptancePolicy_RoleAdmissionPolicy_Secret) Reset() {
 	*x = AcceptancePolicy_RoleAdmissionPolicy_Secret{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[79]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6125,7 +6486,7 @@ func (x *AcceptancePolicy_RoleAdmissionPolicy_Secret) String() string {
 func (*AcceptancePolicy_RoleAdmissionPolicy_Secret) ProtoMessage() {}
 
 func (x *AcceptancePolicy_RoleAdmissionPolicy_Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[79]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6138,7 +6499,7 @@ func (x *AcceptancePolicy_RoleAdmissionPolicy_Secret) ProtoReflect() protoreflec
 
 // Deprecated: Use AcceptancePolicy_RoleAdmissionPolicy_Secret.ProtoReflect.Descriptor instead.
 func (*AcceptancePolicy_RoleAdmissionPolicy_Secret) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{32, 0, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{33, 0, 0}
 }
 
 func (x *AcceptancePolicy_RoleAdmissionPolicy_Secret) GetData() []byte {
@@ -6169,7 +6530,7 @@ type Privileges_CredentialSpec struct {
 
 func (x *Privileges_CredentialSpec) Reset() {
 	*x = Privileges_CredentialSpec{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[81]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6181,7 +6542,7 @@ func (x *Privileges_CredentialSpec) String() string {
 func (*Privileges_CredentialSpec) ProtoMessage() {}
 
 func (x *Privileges_CredentialSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[81]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6194,7 +6555,7 @@ func (x *Privileges_CredentialSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Privileges_CredentialSpec.ProtoReflect.Descriptor instead.
 func (*Privileges_CredentialSpec) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{56, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{57, 0}
 }
 
 func (x *Privileges_CredentialSpec) GetSource() isPrivileges_CredentialSpec_Source {
@@ -6267,7 +6628,7 @@ type Privileges_SELinuxContext struct {
 
 func (x *Privileges_SELinuxContext) Reset() {
 	*x = Privileges_SELinuxContext{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[82]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6279,7 +6640,7 @@ func (x *Privileges_SELinuxContext) String() string {
 func (*Privileges_SELinuxContext) ProtoMessage() {}
 
 func (x *Privileges_SELinuxContext) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[82]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6292,7 +6653,7 @@ func (x *Privileges_SELinuxContext) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Privileges_SELinuxContext.ProtoReflect.Descriptor instead.
 func (*Privileges_SELinuxContext) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{56, 1}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{57, 1}
 }
 
 func (x *Privileges_SELinuxContext) GetDisable() bool {
@@ -6340,7 +6701,7 @@ type Privileges_SeccompOpts struct {
 
 func (x *Privileges_SeccompOpts) Reset() {
 	*x = Privileges_SeccompOpts{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[83]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6352,7 +6713,7 @@ func (x *Privileges_SeccompOpts) String() string {
 func (*Privileges_SeccompOpts) ProtoMessage() {}
 
 func (x *Privileges_SeccompOpts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[83]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6365,7 +6726,7 @@ func (x *Privileges_SeccompOpts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Privileges_SeccompOpts.ProtoReflect.Descriptor instead.
 func (*Privileges_SeccompOpts) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{56, 2}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{57, 2}
 }
 
 func (x *Privileges_SeccompOpts) GetMode() Privileges_SeccompOpts_SeccompMode {
@@ -6391,7 +6752,7 @@ type Privileges_AppArmorOpts struct {
 
 func (x *Privileges_AppArmorOpts) Reset() {
 	*x = Privileges_AppArmorOpts{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[84]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6403,7 +6764,7 @@ func (x *Privileges_AppArmorOpts) String() string {
 func (*Privileges_AppArmorOpts) ProtoMessage() {}
 
 func (x *Privileges_AppArmorOpts) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[84]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6416,7 +6777,7 @@ func (x *Privileges_AppArmorOpts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Privileges_AppArmorOpts.ProtoReflect.Descriptor instead.
 func (*Privileges_AppArmorOpts) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{56, 3}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{57, 3}
 }
 
 func (x *Privileges_AppArmorOpts) GetMode() Privileges_AppArmorOpts_AppArmorMode {
@@ -6434,7 +6795,7 @@ type VolumeAccessMode_BlockVolume struct {
 
 func (x *VolumeAccessMode_BlockVolume) Reset() {
 	*x = VolumeAccessMode_BlockVolume{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[85]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6446,7 +6807,7 @@ func (x *VolumeAccessMode_BlockVolume) String() string {
 func (*VolumeAccessMode_BlockVolume) ProtoMessage() {}
 
 func (x *VolumeAccessMode_BlockVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[85]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6459,7 +6820,7 @@ func (x *VolumeAccessMode_BlockVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeAccessMode_BlockVolume.ProtoReflect.Descriptor instead.
 func (*VolumeAccessMode_BlockVolume) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{58, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{59, 0}
 }
 
 type VolumeAccessMode_MountVolume struct {
@@ -6472,7 +6833,7 @@ type VolumeAccessMode_MountVolume struct {
 
 func (x *VolumeAccessMode_MountVolume) Reset() {
 	*x = VolumeAccessMode_MountVolume{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[86]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6484,7 +6845,7 @@ func (x *VolumeAccessMode_MountVolume) String() string {
 func (*VolumeAccessMode_MountVolume) ProtoMessage() {}
 
 func (x *VolumeAccessMode_MountVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[86]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6497,7 +6858,7 @@ func (x *VolumeAccessMode_MountVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeAccessMode_MountVolume.ProtoReflect.Descriptor instead.
 func (*VolumeAccessMode_MountVolume) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{58, 1}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{59, 1}
 }
 
 func (x *VolumeAccessMode_MountVolume) GetFsType() string {
@@ -6522,7 +6883,7 @@ type VolumeCapability_BlockVolume struct {
 
 func (x *VolumeCapability_BlockVolume) Reset() {
 	*x = VolumeCapability_BlockVolume{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[92]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6534,7 +6895,7 @@ func (x *VolumeCapability_BlockVolume) String() string {
 func (*VolumeCapability_BlockVolume) ProtoMessage() {}
 
 func (x *VolumeCapability_BlockVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[92]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6547,7 +6908,7 @@ func (x *VolumeCapability_BlockVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCapability_BlockVolume.ProtoReflect.Descriptor instead.
 func (*VolumeCapability_BlockVolume) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{67, 0}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{68, 0}
 }
 
 type VolumeCapability_MountVolume struct {
@@ -6560,7 +6921,7 @@ type VolumeCapability_MountVolume struct {
 
 func (x *VolumeCapability_MountVolume) Reset() {
 	*x = VolumeCapability_MountVolume{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[93]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6572,7 +6933,7 @@ func (x *VolumeCapability_MountVolume) String() string {
 func (*VolumeCapability_MountVolume) ProtoMessage() {}
 
 func (x *VolumeCapability_MountVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[93]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6585,7 +6946,7 @@ func (x *VolumeCapability_MountVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCapability_MountVolume.ProtoReflect.Descriptor instead.
 func (*VolumeCapability_MountVolume) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{67, 1}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{68, 1}
 }
 
 func (x *VolumeCapability_MountVolume) GetFsType() string {
@@ -6611,7 +6972,7 @@ type VolumeCapability_AccessMode struct {
 
 func (x *VolumeCapability_AccessMode) Reset() {
 	*x = VolumeCapability_AccessMode{}
-	mi := &file_api_swarm_v1_types_proto_msgTypes[94]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6623,7 +6984,7 @@ func (x *VolumeCapability_AccessMode) String() string {
 func (*VolumeCapability_AccessMode) ProtoMessage() {}
 
 func (x *VolumeCapability_AccessMode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_swarm_v1_types_proto_msgTypes[94]
+	mi := &file_api_swarm_v1_types_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6636,7 +6997,7 @@ func (x *VolumeCapability_AccessMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeCapability_AccessMode.ProtoReflect.Descriptor instead.
 func (*VolumeCapability_AccessMode) Descriptor() ([]byte, []int) {
-	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{67, 2}
+	return file_api_swarm_v1_types_proto_rawDescGZIP(), []int{68, 2}
 }
 
 func (x *VolumeCapability_AccessMode) GetMode() VolumeCapability_AccessMode_Mode {
@@ -6845,7 +7206,7 @@ const file_api_swarm_v1_types_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"B\n" +
 	"\n" +
 	"PortStatus\x124\n" +
-	"\x05ports\x18\x01 \x03(\v2\x1e.docker.swarmkit.v1.PortConfigR\x05ports\"\x99\x03\n" +
+	"\x05ports\x18\x01 \x03(\v2\x1e.docker.swarmkit.v1.PortConfigR\x05ports\"\xf3\x03\n" +
 	"\n" +
 	"TaskStatus\x128\n" +
 	"\ttimestamp\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\ttimestamp\x123\n" +
@@ -6858,8 +7219,72 @@ const file_api_swarm_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"applied_by\x18\a \x01(\tR\tappliedBy\x129\n" +
 	"\n" +
-	"applied_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tappliedAtB\x10\n" +
-	"\x0eruntime_status\"\xaf\x02\n" +
+	"applied_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tappliedAt\x120\n" +
+	"\x05cause\x18\xe8\a \x01(\v2\x19.docker.swarmkit.v1.CauseR\x05cause\x12&\n" +
+	"\x0ecause_checksum\x18\xe9\a \x01(\aR\rcauseChecksumB\x10\n" +
+	"\x0eruntime_status\"\x88\n" +
+	"\n" +
+	"\x05Cause\x122\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1e.docker.swarmkit.v1.Cause.KindR\x04Kind\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\aSubject\x12\x17\n" +
+	"\anode_id\x18\x03 \x01(\tR\x06NodeID\x12=\n" +
+	"\brefusals\x18\x04 \x03(\v2!.docker.swarmkit.v1.Cause.RefusalR\bRefusals\x12\x1b\n" +
+	"\texit_code\x18\x05 \x01(\x05R\bExitCode\x12!\n" +
+	"\fimage_notice\x18\x06 \x01(\bR\vImageNotice\x12\x1f\n" +
+	"\vdata_notice\x18\a \x01(\bR\n" +
+	"DataNotice\x1aS\n" +
+	"\aRefusal\x122\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1e.docker.swarmkit.v1.Cause.KindR\x04Kind\x12\x14\n" +
+	"\x05nodes\x18\x02 \x01(\x05R\x05Nodes\"\xa2\a\n" +
+	"\x04Kind\x12\b\n" +
+	"\x04NONE\x10\x00\x12\t\n" +
+	"\x05OTHER\x10\x01\x12\x15\n" +
+	"\x11NODES_UNAVAILABLE\x10\n" +
+	"\x12\x1a\n" +
+	"\x16INSUFFICIENT_RESOURCES\x10\v\x12\x12\n" +
+	"\x0eMISSING_PLUGIN\x10\f\x12\x12\n" +
+	"\x0eNO_RUN_OPTIONS\x10\r\x12\x12\n" +
+	"\x0eNO_BOUND_PORTS\x10\x0e\x12\x12\n" +
+	"\x0eNO_READ_SOCKET\x10\x0f\x12\x17\n" +
+	"\x13CONSTRAINTS_NOT_MET\x10\x10\x12\x15\n" +
+	"\x11NO_CLUSTER_SOCKET\x10\x11\x12\x18\n" +
+	"\x14UNSUPPORTED_PLATFORM\x10\x12\x12\x14\n" +
+	"\x10HOST_PORT_IN_USE\x10\x13\x12\x19\n" +
+	"\x15MAX_REPLICAS_PER_NODE\x10\x14\x12\x16\n" +
+	"\x12NO_CLUSTER_VOLUMES\x10\x15\x12\x14\n" +
+	"\x10NO_SUITABLE_NODE\x10(\x12\x15\n" +
+	"\x11WAITS_FOR_SERVICE\x10)\x12\x12\n" +
+	"\x0eWAITS_FOR_NODE\x10*\x12\x14\n" +
+	"\x10WAITS_FOR_VOLUME\x10+\x12\x12\n" +
+	"\x0ePORT_PUBLISHED\x10,\x12\x10\n" +
+	"\fNETWORK_FULL\x10-\x12\x11\n" +
+	"\rADDRESS_TAKEN\x10.\x12\v\n" +
+	"\aEVICTED\x10/\x12\x0f\n" +
+	"\vVOLUME_BUSY\x10<\x12\x13\n" +
+	"\x0fNOT_HEALTHY_YET\x10=\x12\x15\n" +
+	"\x11NOT_LISTENING_YET\x10>\x12\x12\n" +
+	"\x0eENGINE_STOPPED\x10F\x12\n" +
+	"\n" +
+	"\x06EXITED\x10G\x12\x11\n" +
+	"\rOUT_OF_MEMORY\x10H\x12\r\n" +
+	"\tUNHEALTHY\x10I\x12\x12\n" +
+	"\x0eNO_CONNECTIONS\x10J\x12\r\n" +
+	"\tDISK_FULL\x10K\x12\x12\n" +
+	"\x0ePORT_ALLOCATED\x10L\x12\x12\n" +
+	"\x0eADDRESS_IN_USE\x10M\x12\x11\n" +
+	"\rIMAGE_MISSING\x10N\x12\x0f\n" +
+	"\vTAG_UNKNOWN\x10O\x12\x0f\n" +
+	"\vPULL_DENIED\x10P\x12\x15\n" +
+	"\x11PULL_UNAUTHORIZED\x10Q\x12\x15\n" +
+	"\x11PULL_RATE_LIMITED\x10R\x12\x0f\n" +
+	"\vPULL_FAILED\x10S\x12\x17\n" +
+	"\x13BIND_SOURCE_MISSING\x10T\x12\x10\n" +
+	"\fMOUNT_FAILED\x10U\x12\x16\n" +
+	"\x12WRONG_ARCHITECTURE\x10V\x12\x15\n" +
+	"\x11COMMAND_NOT_FOUND\x10W\x12\x12\n" +
+	"\x0eCOMMAND_FAILED\x10X\x12\x12\n" +
+	"\x0eSECRET_MISSING\x10Y\x12\x12\n" +
+	"\x0eNETWORK_FAILED\x10Z\"\xaf\x02\n" +
 	"\x17NetworkAttachmentConfig\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x18\n" +
 	"\aaliases\x18\x02 \x03(\tR\aaliases\x12\x1c\n" +
@@ -7231,8 +7656,8 @@ func file_api_swarm_v1_types_proto_rawDescGZIP() []byte {
 	return file_api_swarm_v1_types_proto_rawDescData
 }
 
-var file_api_swarm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 26)
-var file_api_swarm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 95)
+var file_api_swarm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 27)
+var file_api_swarm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 97)
 var file_api_swarm_v1_types_proto_goTypes = []any{
 	(ResourceType)(0),                            // 0: docker.swarmkit.v1.ResourceType
 	(TaskState)(0),                               // 1: docker.swarmkit.v1.TaskState
@@ -7247,236 +7672,243 @@ var file_api_swarm_v1_types_proto_goTypes = []any{
 	(UpdateConfig_UpdateOrder)(0),                // 10: docker.swarmkit.v1.UpdateConfig.UpdateOrder
 	(UpdateStatus_UpdateState)(0),                // 11: docker.swarmkit.v1.UpdateStatus.UpdateState
 	(UpdateStatus_Reason)(0),                     // 12: docker.swarmkit.v1.UpdateStatus.Reason
-	(IPAMConfig_AddressFamily)(0),                // 13: docker.swarmkit.v1.IPAMConfig.AddressFamily
-	(PortConfig_Protocol)(0),                     // 14: docker.swarmkit.v1.PortConfig.Protocol
-	(PortConfig_PublishMode)(0),                  // 15: docker.swarmkit.v1.PortConfig.PublishMode
-	(IssuanceStatus_State)(0),                    // 16: docker.swarmkit.v1.IssuanceStatus.State
-	(ExternalCA_CAProtocol)(0),                   // 17: docker.swarmkit.v1.ExternalCA.CAProtocol
-	(EncryptionKey_Algorithm)(0),                 // 18: docker.swarmkit.v1.EncryptionKey.Algorithm
-	(MaybeEncryptedRecord_Algorithm)(0),          // 19: docker.swarmkit.v1.MaybeEncryptedRecord.Algorithm
-	(Privileges_SeccompOpts_SeccompMode)(0),      // 20: docker.swarmkit.v1.Privileges.SeccompOpts.SeccompMode
-	(Privileges_AppArmorOpts_AppArmorMode)(0),    // 21: docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorMode
-	(VolumeAccessMode_Scope)(0),                  // 22: docker.swarmkit.v1.VolumeAccessMode.Scope
-	(VolumeAccessMode_Sharing)(0),                // 23: docker.swarmkit.v1.VolumeAccessMode.Sharing
-	(VolumePublishStatus_State)(0),               // 24: docker.swarmkit.v1.VolumePublishStatus.State
-	(VolumeCapability_AccessMode_Mode)(0),        // 25: docker.swarmkit.v1.VolumeCapability.AccessMode.Mode
-	(*Version)(nil),                              // 26: docker.swarmkit.v1.Version
-	(*IndexEntry)(nil),                           // 27: docker.swarmkit.v1.IndexEntry
-	(*Annotations)(nil),                          // 28: docker.swarmkit.v1.Annotations
-	(*NamedGenericResource)(nil),                 // 29: docker.swarmkit.v1.NamedGenericResource
-	(*DiscreteGenericResource)(nil),              // 30: docker.swarmkit.v1.DiscreteGenericResource
-	(*GenericResource)(nil),                      // 31: docker.swarmkit.v1.GenericResource
-	(*Resources)(nil),                            // 32: docker.swarmkit.v1.Resources
-	(*ResourceRequirements)(nil),                 // 33: docker.swarmkit.v1.ResourceRequirements
-	(*Platform)(nil),                             // 34: docker.swarmkit.v1.Platform
-	(*PluginDescription)(nil),                    // 35: docker.swarmkit.v1.PluginDescription
-	(*EngineDescription)(nil),                    // 36: docker.swarmkit.v1.EngineDescription
-	(*NodeDescription)(nil),                      // 37: docker.swarmkit.v1.NodeDescription
-	(*NodeTLSInfo)(nil),                          // 38: docker.swarmkit.v1.NodeTLSInfo
-	(*NodeCSIInfo)(nil),                          // 39: docker.swarmkit.v1.NodeCSIInfo
-	(*RaftMemberStatus)(nil),                     // 40: docker.swarmkit.v1.RaftMemberStatus
-	(*NodeStatus)(nil),                           // 41: docker.swarmkit.v1.NodeStatus
-	(*Image)(nil),                                // 42: docker.swarmkit.v1.Image
-	(*Mount)(nil),                                // 43: docker.swarmkit.v1.Mount
-	(*RestartPolicy)(nil),                        // 44: docker.swarmkit.v1.RestartPolicy
-	(*UpdateConfig)(nil),                         // 45: docker.swarmkit.v1.UpdateConfig
-	(*UpdateStatus)(nil),                         // 46: docker.swarmkit.v1.UpdateStatus
-	(*ContainerStatus)(nil),                      // 47: docker.swarmkit.v1.ContainerStatus
-	(*PortStatus)(nil),                           // 48: docker.swarmkit.v1.PortStatus
-	(*TaskStatus)(nil),                           // 49: docker.swarmkit.v1.TaskStatus
-	(*NetworkAttachmentConfig)(nil),              // 50: docker.swarmkit.v1.NetworkAttachmentConfig
-	(*IPAMConfig)(nil),                           // 51: docker.swarmkit.v1.IPAMConfig
-	(*PortConfig)(nil),                           // 52: docker.swarmkit.v1.PortConfig
-	(*Driver)(nil),                               // 53: docker.swarmkit.v1.Driver
-	(*IPAMOptions)(nil),                          // 54: docker.swarmkit.v1.IPAMOptions
-	(*Peer)(nil),                                 // 55: docker.swarmkit.v1.Peer
-	(*WeightedPeer)(nil),                         // 56: docker.swarmkit.v1.WeightedPeer
-	(*IssuanceStatus)(nil),                       // 57: docker.swarmkit.v1.IssuanceStatus
-	(*AcceptancePolicy)(nil),                     // 58: docker.swarmkit.v1.AcceptancePolicy
-	(*ExternalCA)(nil),                           // 59: docker.swarmkit.v1.ExternalCA
-	(*CAConfig)(nil),                             // 60: docker.swarmkit.v1.CAConfig
-	(*OrchestrationConfig)(nil),                  // 61: docker.swarmkit.v1.OrchestrationConfig
-	(*TaskDefaults)(nil),                         // 62: docker.swarmkit.v1.TaskDefaults
-	(*DispatcherConfig)(nil),                     // 63: docker.swarmkit.v1.DispatcherConfig
-	(*RaftConfig)(nil),                           // 64: docker.swarmkit.v1.RaftConfig
-	(*EncryptionConfig)(nil),                     // 65: docker.swarmkit.v1.EncryptionConfig
-	(*SpreadOver)(nil),                           // 66: docker.swarmkit.v1.SpreadOver
-	(*PlacementPreference)(nil),                  // 67: docker.swarmkit.v1.PlacementPreference
-	(*Placement)(nil),                            // 68: docker.swarmkit.v1.Placement
-	(*JoinTokens)(nil),                           // 69: docker.swarmkit.v1.JoinTokens
-	(*RootCA)(nil),                               // 70: docker.swarmkit.v1.RootCA
-	(*Certificate)(nil),                          // 71: docker.swarmkit.v1.Certificate
-	(*EncryptionKey)(nil),                        // 72: docker.swarmkit.v1.EncryptionKey
-	(*ManagerStatus)(nil),                        // 73: docker.swarmkit.v1.ManagerStatus
-	(*FileTarget)(nil),                           // 74: docker.swarmkit.v1.FileTarget
-	(*RuntimeTarget)(nil),                        // 75: docker.swarmkit.v1.RuntimeTarget
-	(*SecretReference)(nil),                      // 76: docker.swarmkit.v1.SecretReference
-	(*ConfigReference)(nil),                      // 77: docker.swarmkit.v1.ConfigReference
-	(*BlacklistedCertificate)(nil),               // 78: docker.swarmkit.v1.BlacklistedCertificate
-	(*HealthConfig)(nil),                         // 79: docker.swarmkit.v1.HealthConfig
-	(*MaybeEncryptedRecord)(nil),                 // 80: docker.swarmkit.v1.MaybeEncryptedRecord
-	(*RootRotation)(nil),                         // 81: docker.swarmkit.v1.RootRotation
-	(*Privileges)(nil),                           // 82: docker.swarmkit.v1.Privileges
-	(*JobStatus)(nil),                            // 83: docker.swarmkit.v1.JobStatus
-	(*VolumeAccessMode)(nil),                     // 84: docker.swarmkit.v1.VolumeAccessMode
-	(*VolumeSecret)(nil),                         // 85: docker.swarmkit.v1.VolumeSecret
-	(*VolumePublishStatus)(nil),                  // 86: docker.swarmkit.v1.VolumePublishStatus
-	(*VolumeInfo)(nil),                           // 87: docker.swarmkit.v1.VolumeInfo
-	(*CapacityRange)(nil),                        // 88: docker.swarmkit.v1.CapacityRange
-	(*VolumeAssignment)(nil),                     // 89: docker.swarmkit.v1.VolumeAssignment
-	(*VolumeAttachment)(nil),                     // 90: docker.swarmkit.v1.VolumeAttachment
-	(*TopologyRequirement)(nil),                  // 91: docker.swarmkit.v1.TopologyRequirement
-	(*Topology)(nil),                             // 92: docker.swarmkit.v1.Topology
-	(*VolumeCapability)(nil),                     // 93: docker.swarmkit.v1.VolumeCapability
-	nil,                                          // 94: docker.swarmkit.v1.Annotations.LabelsEntry
-	nil,                                          // 95: docker.swarmkit.v1.EngineDescription.LabelsEntry
-	(*Mount_BindOptions)(nil),                    // 96: docker.swarmkit.v1.Mount.BindOptions
-	(*Mount_VolumeOptions)(nil),                  // 97: docker.swarmkit.v1.Mount.VolumeOptions
-	(*Mount_TmpfsOptions)(nil),                   // 98: docker.swarmkit.v1.Mount.TmpfsOptions
-	nil,                                          // 99: docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
-	nil,                                          // 100: docker.swarmkit.v1.ContainerStatus.AnonymousVolumesEntry
-	nil,                                          // 101: docker.swarmkit.v1.NetworkAttachmentConfig.DriverAttachmentOptsEntry
-	nil,                                          // 102: docker.swarmkit.v1.IPAMConfig.ReservedEntry
-	nil,                                          // 103: docker.swarmkit.v1.Driver.OptionsEntry
-	(*AcceptancePolicy_RoleAdmissionPolicy)(nil), // 104: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy
-	(*AcceptancePolicy_RoleAdmissionPolicy_Secret)(nil), // 105: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
-	nil,                                  // 106: docker.swarmkit.v1.ExternalCA.OptionsEntry
-	(*Privileges_CredentialSpec)(nil),    // 107: docker.swarmkit.v1.Privileges.CredentialSpec
-	(*Privileges_SELinuxContext)(nil),    // 108: docker.swarmkit.v1.Privileges.SELinuxContext
-	(*Privileges_SeccompOpts)(nil),       // 109: docker.swarmkit.v1.Privileges.SeccompOpts
-	(*Privileges_AppArmorOpts)(nil),      // 110: docker.swarmkit.v1.Privileges.AppArmorOpts
-	(*VolumeAccessMode_BlockVolume)(nil), // 111: docker.swarmkit.v1.VolumeAccessMode.BlockVolume
-	(*VolumeAccessMode_MountVolume)(nil), // 112: docker.swarmkit.v1.VolumeAccessMode.MountVolume
-	nil,                                  // 113: docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
-	nil,                                  // 114: docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
-	nil,                                  // 115: docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
-	nil,                                  // 116: docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
-	nil,                                  // 117: docker.swarmkit.v1.Topology.SegmentsEntry
-	(*VolumeCapability_BlockVolume)(nil), // 118: docker.swarmkit.v1.VolumeCapability.BlockVolume
-	(*VolumeCapability_MountVolume)(nil), // 119: docker.swarmkit.v1.VolumeCapability.MountVolume
-	(*VolumeCapability_AccessMode)(nil),  // 120: docker.swarmkit.v1.VolumeCapability.AccessMode
-	(*wrapperspb.Int64Value)(nil),        // 121: google.protobuf.Int64Value
-	(*durationpb.Duration)(nil),          // 122: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),        // 123: google.protobuf.Timestamp
+	(Cause_Kind)(0),                              // 13: docker.swarmkit.v1.Cause.Kind
+	(IPAMConfig_AddressFamily)(0),                // 14: docker.swarmkit.v1.IPAMConfig.AddressFamily
+	(PortConfig_Protocol)(0),                     // 15: docker.swarmkit.v1.PortConfig.Protocol
+	(PortConfig_PublishMode)(0),                  // 16: docker.swarmkit.v1.PortConfig.PublishMode
+	(IssuanceStatus_State)(0),                    // 17: docker.swarmkit.v1.IssuanceStatus.State
+	(ExternalCA_CAProtocol)(0),                   // 18: docker.swarmkit.v1.ExternalCA.CAProtocol
+	(EncryptionKey_Algorithm)(0),                 // 19: docker.swarmkit.v1.EncryptionKey.Algorithm
+	(MaybeEncryptedRecord_Algorithm)(0),          // 20: docker.swarmkit.v1.MaybeEncryptedRecord.Algorithm
+	(Privileges_SeccompOpts_SeccompMode)(0),      // 21: docker.swarmkit.v1.Privileges.SeccompOpts.SeccompMode
+	(Privileges_AppArmorOpts_AppArmorMode)(0),    // 22: docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorMode
+	(VolumeAccessMode_Scope)(0),                  // 23: docker.swarmkit.v1.VolumeAccessMode.Scope
+	(VolumeAccessMode_Sharing)(0),                // 24: docker.swarmkit.v1.VolumeAccessMode.Sharing
+	(VolumePublishStatus_State)(0),               // 25: docker.swarmkit.v1.VolumePublishStatus.State
+	(VolumeCapability_AccessMode_Mode)(0),        // 26: docker.swarmkit.v1.VolumeCapability.AccessMode.Mode
+	(*Version)(nil),                              // 27: docker.swarmkit.v1.Version
+	(*IndexEntry)(nil),                           // 28: docker.swarmkit.v1.IndexEntry
+	(*Annotations)(nil),                          // 29: docker.swarmkit.v1.Annotations
+	(*NamedGenericResource)(nil),                 // 30: docker.swarmkit.v1.NamedGenericResource
+	(*DiscreteGenericResource)(nil),              // 31: docker.swarmkit.v1.DiscreteGenericResource
+	(*GenericResource)(nil),                      // 32: docker.swarmkit.v1.GenericResource
+	(*Resources)(nil),                            // 33: docker.swarmkit.v1.Resources
+	(*ResourceRequirements)(nil),                 // 34: docker.swarmkit.v1.ResourceRequirements
+	(*Platform)(nil),                             // 35: docker.swarmkit.v1.Platform
+	(*PluginDescription)(nil),                    // 36: docker.swarmkit.v1.PluginDescription
+	(*EngineDescription)(nil),                    // 37: docker.swarmkit.v1.EngineDescription
+	(*NodeDescription)(nil),                      // 38: docker.swarmkit.v1.NodeDescription
+	(*NodeTLSInfo)(nil),                          // 39: docker.swarmkit.v1.NodeTLSInfo
+	(*NodeCSIInfo)(nil),                          // 40: docker.swarmkit.v1.NodeCSIInfo
+	(*RaftMemberStatus)(nil),                     // 41: docker.swarmkit.v1.RaftMemberStatus
+	(*NodeStatus)(nil),                           // 42: docker.swarmkit.v1.NodeStatus
+	(*Image)(nil),                                // 43: docker.swarmkit.v1.Image
+	(*Mount)(nil),                                // 44: docker.swarmkit.v1.Mount
+	(*RestartPolicy)(nil),                        // 45: docker.swarmkit.v1.RestartPolicy
+	(*UpdateConfig)(nil),                         // 46: docker.swarmkit.v1.UpdateConfig
+	(*UpdateStatus)(nil),                         // 47: docker.swarmkit.v1.UpdateStatus
+	(*ContainerStatus)(nil),                      // 48: docker.swarmkit.v1.ContainerStatus
+	(*PortStatus)(nil),                           // 49: docker.swarmkit.v1.PortStatus
+	(*TaskStatus)(nil),                           // 50: docker.swarmkit.v1.TaskStatus
+	(*Cause)(nil),                                // 51: docker.swarmkit.v1.Cause
+	(*NetworkAttachmentConfig)(nil),              // 52: docker.swarmkit.v1.NetworkAttachmentConfig
+	(*IPAMConfig)(nil),                           // 53: docker.swarmkit.v1.IPAMConfig
+	(*PortConfig)(nil),                           // 54: docker.swarmkit.v1.PortConfig
+	(*Driver)(nil),                               // 55: docker.swarmkit.v1.Driver
+	(*IPAMOptions)(nil),                          // 56: docker.swarmkit.v1.IPAMOptions
+	(*Peer)(nil),                                 // 57: docker.swarmkit.v1.Peer
+	(*WeightedPeer)(nil),                         // 58: docker.swarmkit.v1.WeightedPeer
+	(*IssuanceStatus)(nil),                       // 59: docker.swarmkit.v1.IssuanceStatus
+	(*AcceptancePolicy)(nil),                     // 60: docker.swarmkit.v1.AcceptancePolicy
+	(*ExternalCA)(nil),                           // 61: docker.swarmkit.v1.ExternalCA
+	(*CAConfig)(nil),                             // 62: docker.swarmkit.v1.CAConfig
+	(*OrchestrationConfig)(nil),                  // 63: docker.swarmkit.v1.OrchestrationConfig
+	(*TaskDefaults)(nil),                         // 64: docker.swarmkit.v1.TaskDefaults
+	(*DispatcherConfig)(nil),                     // 65: docker.swarmkit.v1.DispatcherConfig
+	(*RaftConfig)(nil),                           // 66: docker.swarmkit.v1.RaftConfig
+	(*EncryptionConfig)(nil),                     // 67: docker.swarmkit.v1.EncryptionConfig
+	(*SpreadOver)(nil),                           // 68: docker.swarmkit.v1.SpreadOver
+	(*PlacementPreference)(nil),                  // 69: docker.swarmkit.v1.PlacementPreference
+	(*Placement)(nil),                            // 70: docker.swarmkit.v1.Placement
+	(*JoinTokens)(nil),                           // 71: docker.swarmkit.v1.JoinTokens
+	(*RootCA)(nil),                               // 72: docker.swarmkit.v1.RootCA
+	(*Certificate)(nil),                          // 73: docker.swarmkit.v1.Certificate
+	(*EncryptionKey)(nil),                        // 74: docker.swarmkit.v1.EncryptionKey
+	(*ManagerStatus)(nil),                        // 75: docker.swarmkit.v1.ManagerStatus
+	(*FileTarget)(nil),                           // 76: docker.swarmkit.v1.FileTarget
+	(*RuntimeTarget)(nil),                        // 77: docker.swarmkit.v1.RuntimeTarget
+	(*SecretReference)(nil),                      // 78: docker.swarmkit.v1.SecretReference
+	(*ConfigReference)(nil),                      // 79: docker.swarmkit.v1.ConfigReference
+	(*BlacklistedCertificate)(nil),               // 80: docker.swarmkit.v1.BlacklistedCertificate
+	(*HealthConfig)(nil),                         // 81: docker.swarmkit.v1.HealthConfig
+	(*MaybeEncryptedRecord)(nil),                 // 82: docker.swarmkit.v1.MaybeEncryptedRecord
+	(*RootRotation)(nil),                         // 83: docker.swarmkit.v1.RootRotation
+	(*Privileges)(nil),                           // 84: docker.swarmkit.v1.Privileges
+	(*JobStatus)(nil),                            // 85: docker.swarmkit.v1.JobStatus
+	(*VolumeAccessMode)(nil),                     // 86: docker.swarmkit.v1.VolumeAccessMode
+	(*VolumeSecret)(nil),                         // 87: docker.swarmkit.v1.VolumeSecret
+	(*VolumePublishStatus)(nil),                  // 88: docker.swarmkit.v1.VolumePublishStatus
+	(*VolumeInfo)(nil),                           // 89: docker.swarmkit.v1.VolumeInfo
+	(*CapacityRange)(nil),                        // 90: docker.swarmkit.v1.CapacityRange
+	(*VolumeAssignment)(nil),                     // 91: docker.swarmkit.v1.VolumeAssignment
+	(*VolumeAttachment)(nil),                     // 92: docker.swarmkit.v1.VolumeAttachment
+	(*TopologyRequirement)(nil),                  // 93: docker.swarmkit.v1.TopologyRequirement
+	(*Topology)(nil),                             // 94: docker.swarmkit.v1.Topology
+	(*VolumeCapability)(nil),                     // 95: docker.swarmkit.v1.VolumeCapability
+	nil,                                          // 96: docker.swarmkit.v1.Annotations.LabelsEntry
+	nil,                                          // 97: docker.swarmkit.v1.EngineDescription.LabelsEntry
+	(*Mount_BindOptions)(nil),                    // 98: docker.swarmkit.v1.Mount.BindOptions
+	(*Mount_VolumeOptions)(nil),                  // 99: docker.swarmkit.v1.Mount.VolumeOptions
+	(*Mount_TmpfsOptions)(nil),                   // 100: docker.swarmkit.v1.Mount.TmpfsOptions
+	nil,                                          // 101: docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
+	nil,                                          // 102: docker.swarmkit.v1.ContainerStatus.AnonymousVolumesEntry
+	(*Cause_Refusal)(nil),                        // 103: docker.swarmkit.v1.Cause.Refusal
+	nil,                                          // 104: docker.swarmkit.v1.NetworkAttachmentConfig.DriverAttachmentOptsEntry
+	nil,                                          // 105: docker.swarmkit.v1.IPAMConfig.ReservedEntry
+	nil,                                          // 106: docker.swarmkit.v1.Driver.OptionsEntry
+	(*AcceptancePolicy_RoleAdmissionPolicy)(nil), // 107: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy
+	(*AcceptancePolicy_RoleAdmissionPolicy_Secret)(nil), // 108: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
+	nil,                                  // 109: docker.swarmkit.v1.ExternalCA.OptionsEntry
+	(*Privileges_CredentialSpec)(nil),    // 110: docker.swarmkit.v1.Privileges.CredentialSpec
+	(*Privileges_SELinuxContext)(nil),    // 111: docker.swarmkit.v1.Privileges.SELinuxContext
+	(*Privileges_SeccompOpts)(nil),       // 112: docker.swarmkit.v1.Privileges.SeccompOpts
+	(*Privileges_AppArmorOpts)(nil),      // 113: docker.swarmkit.v1.Privileges.AppArmorOpts
+	(*VolumeAccessMode_BlockVolume)(nil), // 114: docker.swarmkit.v1.VolumeAccessMode.BlockVolume
+	(*VolumeAccessMode_MountVolume)(nil), // 115: docker.swarmkit.v1.VolumeAccessMode.MountVolume
+	nil,                                  // 116: docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
+	nil,                                  // 117: docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
+	nil,                                  // 118: docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
+	nil,                                  // 119: docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
+	nil,                                  // 120: docker.swarmkit.v1.Topology.SegmentsEntry
+	(*VolumeCapability_BlockVolume)(nil), // 121: docker.swarmkit.v1.VolumeCapability.BlockVolume
+	(*VolumeCapability_MountVolume)(nil), // 122: docker.swarmkit.v1.VolumeCapability.MountVolume
+	(*VolumeCapability_AccessMode)(nil),  // 123: docker.swarmkit.v1.VolumeCapability.AccessMode
+	(*wrapperspb.Int64Value)(nil),        // 124: google.protobuf.Int64Value
+	(*durationpb.Duration)(nil),          // 125: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),        // 126: google.protobuf.Timestamp
 }
 var file_api_swarm_v1_types_proto_depIdxs = []int32{
-	94,  // 0: docker.swarmkit.v1.Annotations.labels:type_name -> docker.swarmkit.v1.Annotations.LabelsEntry
-	27,  // 1: docker.swarmkit.v1.Annotations.indices:type_name -> docker.swarmkit.v1.IndexEntry
-	29,  // 2: docker.swarmkit.v1.GenericResource.named_resource_spec:type_name -> docker.swarmkit.v1.NamedGenericResource
-	30,  // 3: docker.swarmkit.v1.GenericResource.discrete_resource_spec:type_name -> docker.swarmkit.v1.DiscreteGenericResource
-	31,  // 4: docker.swarmkit.v1.Resources.generic:type_name -> docker.swarmkit.v1.GenericResource
-	32,  // 5: docker.swarmkit.v1.ResourceRequirements.limits:type_name -> docker.swarmkit.v1.Resources
-	32,  // 6: docker.swarmkit.v1.ResourceRequirements.reservations:type_name -> docker.swarmkit.v1.Resources
-	121, // 7: docker.swarmkit.v1.ResourceRequirements.swap_bytes:type_name -> google.protobuf.Int64Value
-	121, // 8: docker.swarmkit.v1.ResourceRequirements.memory_swappiness:type_name -> google.protobuf.Int64Value
-	95,  // 9: docker.swarmkit.v1.EngineDescription.labels:type_name -> docker.swarmkit.v1.EngineDescription.LabelsEntry
-	35,  // 10: docker.swarmkit.v1.EngineDescription.plugins:type_name -> docker.swarmkit.v1.PluginDescription
-	34,  // 11: docker.swarmkit.v1.NodeDescription.platform:type_name -> docker.swarmkit.v1.Platform
-	32,  // 12: docker.swarmkit.v1.NodeDescription.resources:type_name -> docker.swarmkit.v1.Resources
-	36,  // 13: docker.swarmkit.v1.NodeDescription.engine:type_name -> docker.swarmkit.v1.EngineDescription
-	38,  // 14: docker.swarmkit.v1.NodeDescription.tls_info:type_name -> docker.swarmkit.v1.NodeTLSInfo
-	39,  // 15: docker.swarmkit.v1.NodeDescription.csi_info:type_name -> docker.swarmkit.v1.NodeCSIInfo
-	92,  // 16: docker.swarmkit.v1.NodeCSIInfo.accessible_topology:type_name -> docker.swarmkit.v1.Topology
+	96,  // 0: docker.swarmkit.v1.Annotations.labels:type_name -> docker.swarmkit.v1.Annotations.LabelsEntry
+	28,  // 1: docker.swarmkit.v1.Annotations.indices:type_name -> docker.swarmkit.v1.IndexEntry
+	30,  // 2: docker.swarmkit.v1.GenericResource.named_resource_spec:type_name -> docker.swarmkit.v1.NamedGenericResource
+	31,  // 3: docker.swarmkit.v1.GenericResource.discrete_resource_spec:type_name -> docker.swarmkit.v1.DiscreteGenericResource
+	32,  // 4: docker.swarmkit.v1.Resources.generic:type_name -> docker.swarmkit.v1.GenericResource
+	33,  // 5: docker.swarmkit.v1.ResourceRequirements.limits:type_name -> docker.swarmkit.v1.Resources
+	33,  // 6: docker.swarmkit.v1.ResourceRequirements.reservations:type_name -> docker.swarmkit.v1.Resources
+	124, // 7: docker.swarmkit.v1.ResourceRequirements.swap_bytes:type_name -> google.protobuf.Int64Value
+	124, // 8: docker.swarmkit.v1.ResourceRequirements.memory_swappiness:type_name -> google.protobuf.Int64Value
+	97,  // 9: docker.swarmkit.v1.EngineDescription.labels:type_name -> docker.swarmkit.v1.EngineDescription.LabelsEntry
+	36,  // 10: docker.swarmkit.v1.EngineDescription.plugins:type_name -> docker.swarmkit.v1.PluginDescription
+	35,  // 11: docker.swarmkit.v1.NodeDescription.platform:type_name -> docker.swarmkit.v1.Platform
+	33,  // 12: docker.swarmkit.v1.NodeDescription.resources:type_name -> docker.swarmkit.v1.Resources
+	37,  // 13: docker.swarmkit.v1.NodeDescription.engine:type_name -> docker.swarmkit.v1.EngineDescription
+	39,  // 14: docker.swarmkit.v1.NodeDescription.tls_info:type_name -> docker.swarmkit.v1.NodeTLSInfo
+	40,  // 15: docker.swarmkit.v1.NodeDescription.csi_info:type_name -> docker.swarmkit.v1.NodeCSIInfo
+	94,  // 16: docker.swarmkit.v1.NodeCSIInfo.accessible_topology:type_name -> docker.swarmkit.v1.Topology
 	3,   // 17: docker.swarmkit.v1.RaftMemberStatus.reachability:type_name -> docker.swarmkit.v1.RaftMemberStatus.Reachability
 	4,   // 18: docker.swarmkit.v1.NodeStatus.state:type_name -> docker.swarmkit.v1.NodeStatus.State
 	5,   // 19: docker.swarmkit.v1.Mount.type:type_name -> docker.swarmkit.v1.Mount.Type
-	96,  // 20: docker.swarmkit.v1.Mount.bind_options:type_name -> docker.swarmkit.v1.Mount.BindOptions
-	97,  // 21: docker.swarmkit.v1.Mount.volume_options:type_name -> docker.swarmkit.v1.Mount.VolumeOptions
-	98,  // 22: docker.swarmkit.v1.Mount.tmpfs_options:type_name -> docker.swarmkit.v1.Mount.TmpfsOptions
+	98,  // 20: docker.swarmkit.v1.Mount.bind_options:type_name -> docker.swarmkit.v1.Mount.BindOptions
+	99,  // 21: docker.swarmkit.v1.Mount.volume_options:type_name -> docker.swarmkit.v1.Mount.VolumeOptions
+	100, // 22: docker.swarmkit.v1.Mount.tmpfs_options:type_name -> docker.swarmkit.v1.Mount.TmpfsOptions
 	6,   // 23: docker.swarmkit.v1.Mount.consistency:type_name -> docker.swarmkit.v1.Mount.Consistency
 	8,   // 24: docker.swarmkit.v1.RestartPolicy.condition:type_name -> docker.swarmkit.v1.RestartPolicy.RestartCondition
-	122, // 25: docker.swarmkit.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	122, // 26: docker.swarmkit.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	122, // 27: docker.swarmkit.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	125, // 25: docker.swarmkit.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	125, // 26: docker.swarmkit.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	125, // 27: docker.swarmkit.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
 	9,   // 28: docker.swarmkit.v1.UpdateConfig.failure_action:type_name -> docker.swarmkit.v1.UpdateConfig.FailureAction
-	122, // 29: docker.swarmkit.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	125, // 29: docker.swarmkit.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
 	10,  // 30: docker.swarmkit.v1.UpdateConfig.order:type_name -> docker.swarmkit.v1.UpdateConfig.UpdateOrder
 	11,  // 31: docker.swarmkit.v1.UpdateStatus.state:type_name -> docker.swarmkit.v1.UpdateStatus.UpdateState
-	123, // 32: docker.swarmkit.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	123, // 33: docker.swarmkit.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	126, // 32: docker.swarmkit.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	126, // 33: docker.swarmkit.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
 	12,  // 34: docker.swarmkit.v1.UpdateStatus.reason:type_name -> docker.swarmkit.v1.UpdateStatus.Reason
-	100, // 35: docker.swarmkit.v1.ContainerStatus.anonymous_volumes:type_name -> docker.swarmkit.v1.ContainerStatus.AnonymousVolumesEntry
-	52,  // 36: docker.swarmkit.v1.PortStatus.ports:type_name -> docker.swarmkit.v1.PortConfig
-	123, // 37: docker.swarmkit.v1.TaskStatus.timestamp:type_name -> google.protobuf.Timestamp
+	102, // 35: docker.swarmkit.v1.ContainerStatus.anonymous_volumes:type_name -> docker.swarmkit.v1.ContainerStatus.AnonymousVolumesEntry
+	54,  // 36: docker.swarmkit.v1.PortStatus.ports:type_name -> docker.swarmkit.v1.PortConfig
+	126, // 37: docker.swarmkit.v1.TaskStatus.timestamp:type_name -> google.protobuf.Timestamp
 	1,   // 38: docker.swarmkit.v1.TaskStatus.state:type_name -> docker.swarmkit.v1.TaskState
-	47,  // 39: docker.swarmkit.v1.TaskStatus.container:type_name -> docker.swarmkit.v1.ContainerStatus
-	48,  // 40: docker.swarmkit.v1.TaskStatus.port_status:type_name -> docker.swarmkit.v1.PortStatus
-	123, // 41: docker.swarmkit.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
-	101, // 42: docker.swarmkit.v1.NetworkAttachmentConfig.driver_attachment_opts:type_name -> docker.swarmkit.v1.NetworkAttachmentConfig.DriverAttachmentOptsEntry
-	13,  // 43: docker.swarmkit.v1.IPAMConfig.family:type_name -> docker.swarmkit.v1.IPAMConfig.AddressFamily
-	102, // 44: docker.swarmkit.v1.IPAMConfig.reserved:type_name -> docker.swarmkit.v1.IPAMConfig.ReservedEntry
-	14,  // 45: docker.swarmkit.v1.PortConfig.protocol:type_name -> docker.swarmkit.v1.PortConfig.Protocol
-	15,  // 46: docker.swarmkit.v1.PortConfig.publish_mode:type_name -> docker.swarmkit.v1.PortConfig.PublishMode
-	103, // 47: docker.swarmkit.v1.Driver.options:type_name -> docker.swarmkit.v1.Driver.OptionsEntry
-	53,  // 48: docker.swarmkit.v1.IPAMOptions.driver:type_name -> docker.swarmkit.v1.Driver
-	51,  // 49: docker.swarmkit.v1.IPAMOptions.configs:type_name -> docker.swarmkit.v1.IPAMConfig
-	55,  // 50: docker.swarmkit.v1.WeightedPeer.peer:type_name -> docker.swarmkit.v1.Peer
-	16,  // 51: docker.swarmkit.v1.IssuanceStatus.state:type_name -> docker.swarmkit.v1.IssuanceStatus.State
-	104, // 52: docker.swarmkit.v1.AcceptancePolicy.policies:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy
-	17,  // 53: docker.swarmkit.v1.ExternalCA.protocol:type_name -> docker.swarmkit.v1.ExternalCA.CAProtocol
-	106, // 54: docker.swarmkit.v1.ExternalCA.options:type_name -> docker.swarmkit.v1.ExternalCA.OptionsEntry
-	122, // 55: docker.swarmkit.v1.CAConfig.node_cert_expiry:type_name -> google.protobuf.Duration
-	59,  // 56: docker.swarmkit.v1.CAConfig.external_cas:type_name -> docker.swarmkit.v1.ExternalCA
-	53,  // 57: docker.swarmkit.v1.TaskDefaults.log_driver:type_name -> docker.swarmkit.v1.Driver
-	122, // 58: docker.swarmkit.v1.DispatcherConfig.heartbeat_period:type_name -> google.protobuf.Duration
-	66,  // 59: docker.swarmkit.v1.PlacementPreference.spread:type_name -> docker.swarmkit.v1.SpreadOver
-	67,  // 60: docker.swarmkit.v1.Placement.preferences:type_name -> docker.swarmkit.v1.PlacementPreference
-	34,  // 61: docker.swarmkit.v1.Placement.platforms:type_name -> docker.swarmkit.v1.Platform
-	69,  // 62: docker.swarmkit.v1.RootCA.join_tokens:type_name -> docker.swarmkit.v1.JoinTokens
-	81,  // 63: docker.swarmkit.v1.RootCA.root_rotation:type_name -> docker.swarmkit.v1.RootRotation
-	2,   // 64: docker.swarmkit.v1.Certificate.role:type_name -> docker.swarmkit.v1.NodeRole
-	57,  // 65: docker.swarmkit.v1.Certificate.status:type_name -> docker.swarmkit.v1.IssuanceStatus
-	18,  // 66: docker.swarmkit.v1.EncryptionKey.algorithm:type_name -> docker.swarmkit.v1.EncryptionKey.Algorithm
-	3,   // 67: docker.swarmkit.v1.ManagerStatus.reachability:type_name -> docker.swarmkit.v1.RaftMemberStatus.Reachability
-	74,  // 68: docker.swarmkit.v1.SecretReference.file:type_name -> docker.swarmkit.v1.FileTarget
-	74,  // 69: docker.swarmkit.v1.ConfigReference.file:type_name -> docker.swarmkit.v1.FileTarget
-	75,  // 70: docker.swarmkit.v1.ConfigReference.runtime:type_name -> docker.swarmkit.v1.RuntimeTarget
-	123, // 71: docker.swarmkit.v1.BlacklistedCertificate.expiry:type_name -> google.protobuf.Timestamp
-	122, // 72: docker.swarmkit.v1.HealthConfig.interval:type_name -> google.protobuf.Duration
-	122, // 73: docker.swarmkit.v1.HealthConfig.timeout:type_name -> google.protobuf.Duration
-	122, // 74: docker.swarmkit.v1.HealthConfig.start_period:type_name -> google.protobuf.Duration
-	122, // 75: docker.swarmkit.v1.HealthConfig.start_interval:type_name -> google.protobuf.Duration
-	19,  // 76: docker.swarmkit.v1.MaybeEncryptedRecord.algorithm:type_name -> docker.swarmkit.v1.MaybeEncryptedRecord.Algorithm
-	107, // 77: docker.swarmkit.v1.Privileges.credential_spec:type_name -> docker.swarmkit.v1.Privileges.CredentialSpec
-	108, // 78: docker.swarmkit.v1.Privileges.selinux_context:type_name -> docker.swarmkit.v1.Privileges.SELinuxContext
-	109, // 79: docker.swarmkit.v1.Privileges.seccomp:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts
-	110, // 80: docker.swarmkit.v1.Privileges.apparmor:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts
-	26,  // 81: docker.swarmkit.v1.JobStatus.job_iteration:type_name -> docker.swarmkit.v1.Version
-	123, // 82: docker.swarmkit.v1.JobStatus.last_execution:type_name -> google.protobuf.Timestamp
-	123, // 83: docker.swarmkit.v1.JobStatus.schedule_changed_at:type_name -> google.protobuf.Timestamp
-	123, // 84: docker.swarmkit.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
-	22,  // 85: docker.swarmkit.v1.VolumeAccessMode.scope:type_name -> docker.swarmkit.v1.VolumeAccessMode.Scope
-	23,  // 86: docker.swarmkit.v1.VolumeAccessMode.sharing:type_name -> docker.swarmkit.v1.VolumeAccessMode.Sharing
-	111, // 87: docker.swarmkit.v1.VolumeAccessMode.block:type_name -> docker.swarmkit.v1.VolumeAccessMode.BlockVolume
-	112, // 88: docker.swarmkit.v1.VolumeAccessMode.mount:type_name -> docker.swarmkit.v1.VolumeAccessMode.MountVolume
-	24,  // 89: docker.swarmkit.v1.VolumePublishStatus.state:type_name -> docker.swarmkit.v1.VolumePublishStatus.State
-	113, // 90: docker.swarmkit.v1.VolumePublishStatus.publish_context:type_name -> docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
-	114, // 91: docker.swarmkit.v1.VolumeInfo.volume_context:type_name -> docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
-	92,  // 92: docker.swarmkit.v1.VolumeInfo.accessible_topology:type_name -> docker.swarmkit.v1.Topology
-	53,  // 93: docker.swarmkit.v1.VolumeAssignment.driver:type_name -> docker.swarmkit.v1.Driver
-	115, // 94: docker.swarmkit.v1.VolumeAssignment.volume_context:type_name -> docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
-	116, // 95: docker.swarmkit.v1.VolumeAssignment.publish_context:type_name -> docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
-	84,  // 96: docker.swarmkit.v1.VolumeAssignment.access_mode:type_name -> docker.swarmkit.v1.VolumeAccessMode
-	85,  // 97: docker.swarmkit.v1.VolumeAssignment.secrets:type_name -> docker.swarmkit.v1.VolumeSecret
-	92,  // 98: docker.swarmkit.v1.TopologyRequirement.requisite:type_name -> docker.swarmkit.v1.Topology
-	92,  // 99: docker.swarmkit.v1.TopologyRequirement.preferred:type_name -> docker.swarmkit.v1.Topology
-	117, // 100: docker.swarmkit.v1.Topology.segments:type_name -> docker.swarmkit.v1.Topology.SegmentsEntry
-	118, // 101: docker.swarmkit.v1.VolumeCapability.block:type_name -> docker.swarmkit.v1.VolumeCapability.BlockVolume
-	119, // 102: docker.swarmkit.v1.VolumeCapability.mount:type_name -> docker.swarmkit.v1.VolumeCapability.MountVolume
-	120, // 103: docker.swarmkit.v1.VolumeCapability.access_mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode
-	7,   // 104: docker.swarmkit.v1.Mount.BindOptions.propagation:type_name -> docker.swarmkit.v1.Mount.BindOptions.Propagation
-	99,  // 105: docker.swarmkit.v1.Mount.VolumeOptions.labels:type_name -> docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
-	53,  // 106: docker.swarmkit.v1.Mount.VolumeOptions.driver_config:type_name -> docker.swarmkit.v1.Driver
-	2,   // 107: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.role:type_name -> docker.swarmkit.v1.NodeRole
-	105, // 108: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.secret:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
-	20,  // 109: docker.swarmkit.v1.Privileges.SeccompOpts.mode:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts.SeccompMode
-	21,  // 110: docker.swarmkit.v1.Privileges.AppArmorOpts.mode:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorMode
-	25,  // 111: docker.swarmkit.v1.VolumeCapability.AccessMode.mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode.Mode
-	112, // [112:112] is the sub-list for method output_type
-	112, // [112:112] is the sub-list for method input_type
-	112, // [112:112] is the sub-list for extension type_name
-	112, // [112:112] is the sub-list for extension extendee
-	0,   // [0:112] is the sub-list for field type_name
+	48,  // 39: docker.swarmkit.v1.TaskStatus.container:type_name -> docker.swarmkit.v1.ContainerStatus
+	49,  // 40: docker.swarmkit.v1.TaskStatus.port_status:type_name -> docker.swarmkit.v1.PortStatus
+	126, // 41: docker.swarmkit.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
+	51,  // 42: docker.swarmkit.v1.TaskStatus.cause:type_name -> docker.swarmkit.v1.Cause
+	13,  // 43: docker.swarmkit.v1.Cause.kind:type_name -> docker.swarmkit.v1.Cause.Kind
+	103, // 44: docker.swarmkit.v1.Cause.refusals:type_name -> docker.swarmkit.v1.Cause.Refusal
+	104, // 45: docker.swarmkit.v1.NetworkAttachmentConfig.driver_attachment_opts:type_name -> docker.swarmkit.v1.NetworkAttachmentConfig.DriverAttachmentOptsEntry
+	14,  // 46: docker.swarmkit.v1.IPAMConfig.family:type_name -> docker.swarmkit.v1.IPAMConfig.AddressFamily
+	105, // 47: docker.swarmkit.v1.IPAMConfig.reserved:type_name -> docker.swarmkit.v1.IPAMConfig.ReservedEntry
+	15,  // 48: docker.swarmkit.v1.PortConfig.protocol:type_name -> docker.swarmkit.v1.PortConfig.Protocol
+	16,  // 49: docker.swarmkit.v1.PortConfig.publish_mode:type_name -> docker.swarmkit.v1.PortConfig.PublishMode
+	106, // 50: docker.swarmkit.v1.Driver.options:type_name -> docker.swarmkit.v1.Driver.OptionsEntry
+	55,  // 51: docker.swarmkit.v1.IPAMOptions.driver:type_name -> docker.swarmkit.v1.Driver
+	53,  // 52: docker.swarmkit.v1.IPAMOptions.configs:type_name -> docker.swarmkit.v1.IPAMConfig
+	57,  // 53: docker.swarmkit.v1.WeightedPeer.peer:type_name -> docker.swarmkit.v1.Peer
+	17,  // 54: docker.swarmkit.v1.IssuanceStatus.state:type_name -> docker.swarmkit.v1.IssuanceStatus.State
+	107, // 55: docker.swarmkit.v1.AcceptancePolicy.policies:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy
+	18,  // 56: docker.swarmkit.v1.ExternalCA.protocol:type_name -> docker.swarmkit.v1.ExternalCA.CAProtocol
+	109, // 57: docker.swarmkit.v1.ExternalCA.options:type_name -> docker.swarmkit.v1.ExternalCA.OptionsEntry
+	125, // 58: docker.swarmkit.v1.CAConfig.node_cert_expiry:type_name -> google.protobuf.Duration
+	61,  // 59: docker.swarmkit.v1.CAConfig.external_cas:type_name -> docker.swarmkit.v1.ExternalCA
+	55,  // 60: docker.swarmkit.v1.TaskDefaults.log_driver:type_name -> docker.swarmkit.v1.Driver
+	125, // 61: docker.swarmkit.v1.DispatcherConfig.heartbeat_period:type_name -> google.protobuf.Duration
+	68,  // 62: docker.swarmkit.v1.PlacementPreference.spread:type_name -> docker.swarmkit.v1.SpreadOver
+	69,  // 63: docker.swarmkit.v1.Placement.preferences:type_name -> docker.swarmkit.v1.PlacementPreference
+	35,  // 64: docker.swarmkit.v1.Placement.platforms:type_name -> docker.swarmkit.v1.Platform
+	71,  // 65: docker.swarmkit.v1.RootCA.join_tokens:type_name -> docker.swarmkit.v1.JoinTokens
+	83,  // 66: docker.swarmkit.v1.RootCA.root_rotation:type_name -> docker.swarmkit.v1.RootRotation
+	2,   // 67: docker.swarmkit.v1.Certificate.role:type_name -> docker.swarmkit.v1.NodeRole
+	59,  // 68: docker.swarmkit.v1.Certificate.status:type_name -> docker.swarmkit.v1.IssuanceStatus
+	19,  // 69: docker.swarmkit.v1.EncryptionKey.algorithm:type_name -> docker.swarmkit.v1.EncryptionKey.Algorithm
+	3,   // 70: docker.swarmkit.v1.ManagerStatus.reachability:type_name -> docker.swarmkit.v1.RaftMemberStatus.Reachability
+	76,  // 71: docker.swarmkit.v1.SecretReference.file:type_name -> docker.swarmkit.v1.FileTarget
+	76,  // 72: docker.swarmkit.v1.ConfigReference.file:type_name -> docker.swarmkit.v1.FileTarget
+	77,  // 73: docker.swarmkit.v1.ConfigReference.runtime:type_name -> docker.swarmkit.v1.RuntimeTarget
+	126, // 74: docker.swarmkit.v1.BlacklistedCertificate.expiry:type_name -> google.protobuf.Timestamp
+	125, // 75: docker.swarmkit.v1.HealthConfig.interval:type_name -> google.protobuf.Duration
+	125, // 76: docker.swarmkit.v1.HealthConfig.timeout:type_name -> google.protobuf.Duration
+	125, // 77: docker.swarmkit.v1.HealthConfig.start_period:type_name -> google.protobuf.Duration
+	125, // 78: docker.swarmkit.v1.HealthConfig.start_interval:type_name -> google.protobuf.Duration
+	20,  // 79: docker.swarmkit.v1.MaybeEncryptedRecord.algorithm:type_name -> docker.swarmkit.v1.MaybeEncryptedRecord.Algorithm
+	110, // 80: docker.swarmkit.v1.Privileges.credential_spec:type_name -> docker.swarmkit.v1.Privileges.CredentialSpec
+	111, // 81: docker.swarmkit.v1.Privileges.selinux_context:type_name -> docker.swarmkit.v1.Privileges.SELinuxContext
+	112, // 82: docker.swarmkit.v1.Privileges.seccomp:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts
+	113, // 83: docker.swarmkit.v1.Privileges.apparmor:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts
+	27,  // 84: docker.swarmkit.v1.JobStatus.job_iteration:type_name -> docker.swarmkit.v1.Version
+	126, // 85: docker.swarmkit.v1.JobStatus.last_execution:type_name -> google.protobuf.Timestamp
+	126, // 86: docker.swarmkit.v1.JobStatus.schedule_changed_at:type_name -> google.protobuf.Timestamp
+	126, // 87: docker.swarmkit.v1.JobStatus.ended_at:type_name -> google.protobuf.Timestamp
+	23,  // 88: docker.swarmkit.v1.VolumeAccessMode.scope:type_name -> docker.swarmkit.v1.VolumeAccessMode.Scope
+	24,  // 89: docker.swarmkit.v1.VolumeAccessMode.sharing:type_name -> docker.swarmkit.v1.VolumeAccessMode.Sharing
+	114, // 90: docker.swarmkit.v1.VolumeAccessMode.block:type_name -> docker.swarmkit.v1.VolumeAccessMode.BlockVolume
+	115, // 91: docker.swarmkit.v1.VolumeAccessMode.mount:type_name -> docker.swarmkit.v1.VolumeAccessMode.MountVolume
+	25,  // 92: docker.swarmkit.v1.VolumePublishStatus.state:type_name -> docker.swarmkit.v1.VolumePublishStatus.State
+	116, // 93: docker.swarmkit.v1.VolumePublishStatus.publish_context:type_name -> docker.swarmkit.v1.VolumePublishStatus.PublishContextEntry
+	117, // 94: docker.swarmkit.v1.VolumeInfo.volume_context:type_name -> docker.swarmkit.v1.VolumeInfo.VolumeContextEntry
+	94,  // 95: docker.swarmkit.v1.VolumeInfo.accessible_topology:type_name -> docker.swarmkit.v1.Topology
+	55,  // 96: docker.swarmkit.v1.VolumeAssignment.driver:type_name -> docker.swarmkit.v1.Driver
+	118, // 97: docker.swarmkit.v1.VolumeAssignment.volume_context:type_name -> docker.swarmkit.v1.VolumeAssignment.VolumeContextEntry
+	119, // 98: docker.swarmkit.v1.VolumeAssignment.publish_context:type_name -> docker.swarmkit.v1.VolumeAssignment.PublishContextEntry
+	86,  // 99: docker.swarmkit.v1.VolumeAssignment.access_mode:type_name -> docker.swarmkit.v1.VolumeAccessMode
+	87,  // 100: docker.swarmkit.v1.VolumeAssignment.secrets:type_name -> docker.swarmkit.v1.VolumeSecret
+	94,  // 101: docker.swarmkit.v1.TopologyRequirement.requisite:type_name -> docker.swarmkit.v1.Topology
+	94,  // 102: docker.swarmkit.v1.TopologyRequirement.preferred:type_name -> docker.swarmkit.v1.Topology
+	120, // 103: docker.swarmkit.v1.Topology.segments:type_name -> docker.swarmkit.v1.Topology.SegmentsEntry
+	121, // 104: docker.swarmkit.v1.VolumeCapability.block:type_name -> docker.swarmkit.v1.VolumeCapability.BlockVolume
+	122, // 105: docker.swarmkit.v1.VolumeCapability.mount:type_name -> docker.swarmkit.v1.VolumeCapability.MountVolume
+	123, // 106: docker.swarmkit.v1.VolumeCapability.access_mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode
+	7,   // 107: docker.swarmkit.v1.Mount.BindOptions.propagation:type_name -> docker.swarmkit.v1.Mount.BindOptions.Propagation
+	101, // 108: docker.swarmkit.v1.Mount.VolumeOptions.labels:type_name -> docker.swarmkit.v1.Mount.VolumeOptions.LabelsEntry
+	55,  // 109: docker.swarmkit.v1.Mount.VolumeOptions.driver_config:type_name -> docker.swarmkit.v1.Driver
+	13,  // 110: docker.swarmkit.v1.Cause.Refusal.kind:type_name -> docker.swarmkit.v1.Cause.Kind
+	2,   // 111: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.role:type_name -> docker.swarmkit.v1.NodeRole
+	108, // 112: docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.secret:type_name -> docker.swarmkit.v1.AcceptancePolicy.RoleAdmissionPolicy.Secret
+	21,  // 113: docker.swarmkit.v1.Privileges.SeccompOpts.mode:type_name -> docker.swarmkit.v1.Privileges.SeccompOpts.SeccompMode
+	22,  // 114: docker.swarmkit.v1.Privileges.AppArmorOpts.mode:type_name -> docker.swarmkit.v1.Privileges.AppArmorOpts.AppArmorMode
+	26,  // 115: docker.swarmkit.v1.VolumeCapability.AccessMode.mode:type_name -> docker.swarmkit.v1.VolumeCapability.AccessMode.Mode
+	116, // [116:116] is the sub-list for method output_type
+	116, // [116:116] is the sub-list for method input_type
+	116, // [116:116] is the sub-list for extension type_name
+	116, // [116:116] is the sub-list for extension extendee
+	0,   // [0:116] is the sub-list for field type_name
 }
 
 func init() { file_api_swarm_v1_types_proto_init() }
@@ -7491,25 +7923,25 @@ func file_api_swarm_v1_types_proto_init() {
 	file_api_swarm_v1_types_proto_msgTypes[23].OneofWrappers = []any{
 		(*TaskStatus_Container)(nil),
 	}
-	file_api_swarm_v1_types_proto_msgTypes[41].OneofWrappers = []any{
+	file_api_swarm_v1_types_proto_msgTypes[42].OneofWrappers = []any{
 		(*PlacementPreference_Spread)(nil),
 	}
-	file_api_swarm_v1_types_proto_msgTypes[50].OneofWrappers = []any{
+	file_api_swarm_v1_types_proto_msgTypes[51].OneofWrappers = []any{
 		(*SecretReference_File)(nil),
 	}
-	file_api_swarm_v1_types_proto_msgTypes[51].OneofWrappers = []any{
+	file_api_swarm_v1_types_proto_msgTypes[52].OneofWrappers = []any{
 		(*ConfigReference_File)(nil),
 		(*ConfigReference_Runtime)(nil),
 	}
-	file_api_swarm_v1_types_proto_msgTypes[58].OneofWrappers = []any{
+	file_api_swarm_v1_types_proto_msgTypes[59].OneofWrappers = []any{
 		(*VolumeAccessMode_Block)(nil),
 		(*VolumeAccessMode_Mount)(nil),
 	}
-	file_api_swarm_v1_types_proto_msgTypes[67].OneofWrappers = []any{
+	file_api_swarm_v1_types_proto_msgTypes[68].OneofWrappers = []any{
 		(*VolumeCapability_Block)(nil),
 		(*VolumeCapability_Mount)(nil),
 	}
-	file_api_swarm_v1_types_proto_msgTypes[81].OneofWrappers = []any{
+	file_api_swarm_v1_types_proto_msgTypes[83].OneofWrappers = []any{
 		(*Privileges_CredentialSpec_File)(nil),
 		(*Privileges_CredentialSpec_Registry)(nil),
 		(*Privileges_CredentialSpec_Config)(nil),
@@ -7519,8 +7951,8 @@ func file_api_swarm_v1_types_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_swarm_v1_types_proto_rawDesc), len(file_api_swarm_v1_types_proto_rawDesc)),
-			NumEnums:      26,
-			NumMessages:   95,
+			NumEnums:      27,
+			NumMessages:   97,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

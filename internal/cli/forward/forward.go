@@ -84,14 +84,12 @@ func (t Target) Serve(ctx context.Context, listener net.Listener, report func(er
 func (t Target) tryTasks(ctx context.Context, try func(ctx context.Context, container string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	tasks, err := t.API.TaskList(ctx, client.TaskListOptions{
-		Filters: client.Filters{}.Add("service", t.Service).Add("desired-state", "running"),
-	})
+	tasks, err := t.API.Tasks(ctx, client.Filters{}.Add("service", t.Service).Add("desired-state", "running"))
 	if err != nil {
 		return err
 	}
 	var first error
-	for _, task := range candidates(tasks.Items) {
+	for _, task := range candidates(tasks) {
 		err := try(ctx, task.Status.ContainerStatus.ContainerID)
 		switch {
 		case err == nil:
@@ -106,17 +104,17 @@ func (t Target) tryTasks(ctx context.Context, try func(ctx context.Context, cont
 
 // candidates returns the running tasks in a fixed order, so that a client's connections reach the same one. Tasks that
 // have opened none of their declared ports come last: the forwarded port may be another one.
-func candidates(tasks []swarm.Task) []swarm.Task {
-	tasks = slices.DeleteFunc(tasks, func(task swarm.Task) bool {
+func candidates(tasks []extension.Task) []extension.Task {
+	tasks = slices.DeleteFunc(tasks, func(task extension.Task) bool {
 		return task.Status.State != swarm.TaskStateRunning || task.Status.ContainerStatus == nil
 	})
-	rank := func(task swarm.Task) int {
-		if extension.ReadinessOf(&swarmv1.TaskStatus{Message: task.Status.Message}) == extension.Awaited {
+	rank := func(task extension.Task) int {
+		if task.Cause.GetKind() == swarmv1.Cause_NOT_LISTENING_YET {
 			return 1
 		}
 		return 0
 	}
-	slices.SortFunc(tasks, func(a, b swarm.Task) int {
+	slices.SortFunc(tasks, func(a, b extension.Task) int {
 		return cmp.Or(rank(a)-rank(b), a.Slot-b.Slot, a.CreatedAt.Compare(b.CreatedAt))
 	})
 	return tasks

@@ -13,6 +13,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -212,7 +213,7 @@ func (p *planner) isSpread(u *user) bool {
 
 // nodesThatRan returns the nodes on which the replicas of a service have last run with a source, in the order of slots.
 func (p *planner) nodesThatRan(u *user, source string) (hostnames []string) {
-	last := map[int]swarm.Task{}
+	last := map[int]extension.Task{}
 	for _, t := range p.have.Tasks {
 		hasRun := t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
 		isOwn := u.old != nil && t.ServiceID == u.old.ID && t.Spec.ContainerSpec != nil

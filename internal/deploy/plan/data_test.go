@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -133,10 +134,10 @@ func (m *machines) apply(nodes ...string) *machines {
 	for _, s := range m.last.Services {
 		m.Services, m.Deployed[s.Name] = append(m.Services, swarm.Service{ID: s.Name, Spec: s.Spec}), s.Spec
 		for i, node := range nodes {
-			m.Tasks = append(m.Tasks, swarm.Task{
+			m.Tasks = append(m.Tasks, extension.Task{Task: swarm.Task{
 				ServiceID: s.Name, Slot: i + 1, NodeID: node, Spec: s.Spec.TaskTemplate, DesiredState: swarm.TaskStateRunning,
 				Status: swarm.TaskStatus{State: swarm.TaskStateRunning, ContainerStatus: &swarm.ContainerStatus{ContainerID: "c"}},
-			})
+			}})
 		}
 	}
 	for _, v := range m.last.Volumes {

@@ -6,6 +6,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 func TestNew_startsAStoppedService(t *testing.T) {
@@ -33,7 +34,7 @@ func TestNew_startsAStoppedService(t *testing.T) {
 			w.LikeCompose = true
 			for i, state := range c.states {
 				status := swarm.TaskStatus{State: state}
-				w.Tasks = append(w.Tasks, swarm.Task{ID: string(state), ServiceID: "shop_web", Slot: i + 1, Status: status})
+				w.Tasks = append(w.Tasks, extension.Task{Task: swarm.Task{ID: string(state), ServiceID: "shop_web", Slot: i + 1, Status: status}})
 			}
 			s := w.want(web(c.keys)).Services[0]
 			if s.Restart != want || (s.Spec.TaskTemplate.ForceUpdate > 0) != want {

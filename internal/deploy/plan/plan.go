@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -76,9 +77,9 @@ type Volume struct {
 // State is what a swarm has.
 type State struct {
 	stack.Target
-	User     *access.User    // nil for an admin
-	Services []swarm.Service // of all stacks
-	Tasks    []swarm.Task    // of this stack
+	User     *access.User     // nil for an admin
+	Services []swarm.Service  // of all stacks
+	Tasks    []extension.Task // of this stack
 	Networks []network.Summary
 	Contents []Stored
 	// Images has an entry for each image that the stack names or builds, except those that services keep.

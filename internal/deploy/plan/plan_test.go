@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -160,7 +161,7 @@ func TestNew_retriesWhatHasStalled(t *testing.T) {
 	const file = "services: {web: {image: a}, migrate: {image: a, restart: 'no', deploy: {mode: replicated-job}}}"
 	w := newWorld(t).deploy(file)
 	w.Services[0].JobStatus = &swarm.JobStatus{}
-	w.Tasks = []swarm.Task{{ServiceID: "shop_migrate", Status: swarm.TaskStatus{State: swarm.TaskStateFailed}}}
+	w.Tasks = []extension.Task{{Task: swarm.Task{ServiceID: "shop_migrate", Status: swarm.TaskStatus{State: swarm.TaskStateFailed}}}}
 	w.Services[1].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 	w.want(file, "retry job shop_migrate: runs again", "retry service shop_web: its paused update is resumed")
 }
@@ -238,7 +239,7 @@ func TestNew_leavesTheRunOfAManualJobAlone(t *testing.T) {
 	const file = "jobs: {report: {image: a, triggers: {manual: true}}}"
 	w := newWorld(t).deploy(file)
 	*w.Services[0].Spec.Mode.ReplicatedJob.TotalCompletions = 1
-	w.Tasks = []swarm.Task{{ServiceID: "shop_report", Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}
+	w.Tasks = []extension.Task{{Task: swarm.Task{ServiceID: "shop_report", Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}}}
 	w.want(file, "keep job shop_report")
 	changed := strings.Replace(file, "image: a", "image: b", 1)
 	w.want(changed, "update job shop_report: does not run now")

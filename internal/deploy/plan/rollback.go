@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -139,7 +140,7 @@ func (p *planner) isAwaitedInVain(name string) bool {
 	if s == nil {
 		return true
 	}
-	own := slices.DeleteFunc(slices.Clone(p.have.Tasks), func(t swarm.Task) bool { return t.ServiceID != s.ID })
+	own := slices.DeleteFunc(slices.Clone(p.have.Tasks), func(t extension.Task) bool { return t.ServiceID != s.ID })
 	return stack.RunsOnce(s.Spec) && (progress.JobHasFailed(*s, own) || slices.ContainsFunc(own, progress.IsLive))
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
 )
 
@@ -73,7 +74,7 @@ func TestNewRollback_runsNoMigrationAndWaitsForNoneInVain(t *testing.T) {
 	if p := w.wantRollback(release, "job shop_migrate stays as it is"); len(p.Services) != 1 || len(p.Services[0].Fields) != 1 {
 		t.Errorf("got %s", p)
 	}
-	w.Tasks = []swarm.Task{{ServiceID: "shop_migrate", DesiredState: swarm.TaskStateComplete}}
+	w.Tasks = []extension.Task{{Task: swarm.Task{ServiceID: "shop_migrate", DesiredState: swarm.TaskStateComplete}}}
 	w.Tasks[0].Status.State = swarm.TaskStateRunning
 	w.wantRollback(release, "- Labels.skep.after: migrate", "shop_web no longer waits")
 	newWorld(t).deploy(web("")).wantRollback(release, "shop_web no longer waits")

@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -238,7 +239,7 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 	if tasks.SameSpec(old, spec) {
 		s.Action, s.Restart = Keep, false
 	}
-	own := slices.DeleteFunc(slices.Clone(p.have.Tasks), func(t swarm.Task) bool { return t.ServiceID != s.Old.ID })
+	own := slices.DeleteFunc(slices.Clone(p.have.Tasks), func(t extension.Task) bool { return t.ServiceID != s.Old.ID })
 	switch {
 	case skeplabel.IsHeld(old): // an earlier deploy has ended before it started the service
 		s.Action, s.Restart, s.Fields = Create, false, nil
@@ -285,7 +286,7 @@ func checkVolumes(old, spec *swarmv1.ServiceSpec) error {
 }
 
 // needsStart reports whether a service has a stopped replica that a deploy starts. That replaces its other tasks too.
-func needsStart(s *Service, own []swarm.Task) bool {
+func needsStart(s *Service, own []extension.Task) bool {
 	lost, complete := progress.Stopped(*s.Old, own)
 	if s.Old.Spec.Labels[skeplabel.Compose] != "true" { // the first deploy after an upgrade disturbs nothing
 		return lost > 0 && complete == 0 && !slices.ContainsFunc(own, progress.IsLive)
@@ -309,7 +310,7 @@ func startedWithOtherFiles(s *swarm.Service) bool {
 }
 
 // hasStalled reports whether the update of a service is paused, or a job has failed.
-func hasStalled(s *swarm.Service, own []swarm.Task) bool {
+func hasStalled(s *swarm.Service, own []extension.Task) bool {
 	state := cmp.Or(s.UpdateStatus, &swarm.UpdateStatus{}).State
 	return state == swarm.UpdateStatePaused || state == swarm.UpdateStateRollbackPaused || progress.JobHasFailed(*s, own)
 }

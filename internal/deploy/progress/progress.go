@@ -50,9 +50,9 @@ type Status struct {
 	State State
 	Text  string
 	// Culprit is the task that has failed last during the deploy, or that the swarm has given up. It may be nil.
-	Culprit *swarm.Task
+	Culprit *extension.Task
 	// Starting is a task that is not ready yet. It may be nil.
-	Starting *swarm.Task
+	Starting *extension.Task
 	// Paused is the number of tasks on paused nodes that keep an earlier version.
 	Paused int
 	// Stopping is the number of old tasks that still run. It is 0 unless the service is otherwise done.
@@ -72,7 +72,7 @@ const (
 // Snapshot is a service with its tasks.
 type Snapshot struct {
 	Service swarm.Service
-	Tasks   []swarm.Task
+	Tasks   []extension.Task
 	// UpToDate has the IDs of the tasks that have the service's current spec.
 	UpToDate map[string]bool
 	// Down has the IDs of the nodes that are down. The states of their tasks mean nothing.
@@ -84,14 +84,14 @@ type Snapshot struct {
 // HasRunInProgress reports whether the service is a job with a task that runs, or is about to. As for the managers, a
 // task does not count while it waits for its restart, or reports why it cannot start.
 func (s Snapshot) HasRunInProgress() bool {
-	return s.Service.JobStatus != nil && slices.ContainsFunc(s.Tasks, func(task swarm.Task) bool {
+	return s.Service.JobStatus != nil && slices.ContainsFunc(s.Tasks, func(task extension.Task) bool {
 		hasStarted := task.Status.State == swarm.TaskStateStarting || task.Status.State == swarm.TaskStateRunning
 		return IsLive(task) && task.DesiredState != swarm.TaskStateReady && (hasStarted || task.Status.Err == "")
 	})
 }
 
 // NodeDownAdvice says how to give up the task of a job that waits for a node that is down.
-func NodeDownAdvice(task swarm.Task) string {
+func NodeDownAdvice(task extension.Task) string {
 	return "its node is down; if that machine is off, run docker node update --availability drain " + task.NodeID
 }
 
@@ -100,15 +100,15 @@ type Tracker struct {
 	change   Change
 	ended    map[string]bool // tasks that were counted, or had ended before the deploy
 	failures map[string]int  // by replica
-	culprit  *swarm.Task
-	starting *swarm.Task // of the previous snapshot; a rollback stops an unhealthy task without an error
+	culprit  *extension.Task
+	starting *extension.Task // of the previous snapshot; a rollback stops an unhealthy task without an error
 	// since says when each condition began to hold without a break.
 	since     map[string]time.Time
 	hasWaited bool
 }
 
 // NewTracker takes the tasks that the service had before the change.
-func NewTracker(change Change, before []swarm.Task) *Tracker {
+func NewTracker(change Change, before []extension.Task) *Tracker {
 	t := &Tracker{change: change, ended: map[string]bool{}, failures: map[string]int{}, since: map[string]time.Time{}}
 	for _, task := range before {
 		t.ended[task.ID] = hasEnded(task)
@@ -189,7 +189,7 @@ func (t *Tracker) countFailures(s Snapshot) {
 		// After an automatic rollback, the tasks of the failed version are not up to date.
 		if isCurrent(s, task) || isRollback(updateState(s.Service)) && t.change == Deployed {
 			t.culprit = &task
-			if !extension.EndedWithEngine(&swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED, Err: task.Status.Err}) {
+			if task.Cause.GetKind() != swarmv1.Cause_ENGINE_STOPPED {
 				t.failures[replicaOf(s.Service, task)]++
 			}
 		}
@@ -224,18 +224,18 @@ func (t *Tracker) failure(s Snapshot, c counts, now time.Time) string {
 // counts sums up the replicas of a service.
 type counts struct {
 	wanted, ready, complete int
-	outdated                int         // tasks of an earlier version that are to keep running
-	paused                  int         // like outdated, but on paused nodes, where an update does not replace them
-	stopping                int         // tasks that are to stop, but still run
-	cause                   string      // why a replica is not ready
-	warning                 string      // the error of a replica that is ready, such as a port that is in use
-	abandoned               *swarm.Task // has failed, and is needed, but has no successor
-	starting                *swarm.Task
-	unhealthy               *swarm.Task // is starting, and its health check fails
+	outdated                int             // tasks of an earlier version that are to keep running
+	paused                  int             // like outdated, but on paused nodes, where an update does not replace them
+	stopping                int             // tasks that are to stop, but still run
+	cause                   string          // why a replica is not ready
+	warning                 string          // the error of a replica that is ready, such as a port that is in use
+	abandoned               *extension.Task // has failed, and is needed, but has no successor
+	starting                *extension.Task
+	unhealthy               *extension.Task // is starting, and its health check fails
 }
 
 func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
-	newest := map[string]swarm.Task{}
+	newest := map[string]extension.Task{}
 	for _, task := range byAge(s.Tasks) {
 		replica := replicaOf(s.Service, task)
 		known, isKnown := newest[replica]
@@ -277,7 +277,7 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 			starting++
 			c.starting = cmp.Or(c.starting, &task)
 			c.cause = cmp.Or(c.cause, task.Status.Err, task.Status.Message)
-			if extension.CauseOf(task.Status.Err) == extension.NotHealthyYet {
+			if task.Cause.GetKind() == swarmv1.Cause_NOT_HEALTHY_YET {
 				c.unhealthy = &task
 			}
 		}
@@ -315,11 +315,11 @@ func (c counts) text(isJob bool) string {
 	return text
 }
 
-func (t *Tracker) isReady(s swarm.Service, task swarm.Task, now time.Time) bool {
+func (t *Tracker) isReady(s swarm.Service, task extension.Task, now time.Time) bool {
 	if task.Status.State != swarm.TaskStateRunning || s.JobStatus != nil {
 		return false
 	}
-	if extension.ReadinessOf(&swarmv1.TaskStatus{Message: task.Status.Message}) != extension.Awaited {
+	if task.Cause.GetKind() != swarmv1.Cause_NOT_LISTENING_YET {
 		return true
 	}
 	publishes := s.Spec.EndpointSpec != nil && len(s.Spec.EndpointSpec.Ports) > 0
@@ -327,7 +327,7 @@ func (t *Tracker) isReady(s swarm.Service, task swarm.Task, now time.Time) bool 
 }
 
 // JobHasFailed reports whether the current run of a job without a schedule cannot complete.
-func JobHasFailed(job swarm.Service, tasks []swarm.Task) bool {
+func JobHasFailed(job swarm.Service, tasks []extension.Task) bool {
 	if job.JobStatus == nil || job.Spec.Labels[skeplabel.Schedule] != "" {
 		return false
 	}
@@ -336,7 +336,7 @@ func JobHasFailed(job swarm.Service, tasks []swarm.Task) bool {
 
 // Stopped returns how many replicas of a service the swarm does not start again: those that have failed or lost their
 // node, and those that have exited with 0.
-func Stopped(s swarm.Service, tasks []swarm.Task) (lost, complete int) {
+func Stopped(s swarm.Service, tasks []extension.Task) (lost, complete int) {
 	all, live := map[string]bool{}, map[string]bool{}
 	for _, task := range tasks {
 		all[task.ID] = true
@@ -385,7 +385,7 @@ func isRollback(state swarm.UpdateState) bool {
 	return state == swarm.UpdateStateRollbackStarted || state == swarm.UpdateStateRollbackCompleted
 }
 
-func replicaOf(s swarm.Service, task swarm.Task) string {
+func replicaOf(s swarm.Service, task extension.Task) string {
 	if isGlobal(s) {
 		return task.NodeID
 	}
@@ -393,38 +393,38 @@ func replicaOf(s swarm.Service, task swarm.Task) string {
 }
 
 // isCurrent reports whether a task belongs to the current version of a service, or the current run of a job.
-func isCurrent(s Snapshot, task swarm.Task) bool {
+func isCurrent(s Snapshot, task extension.Task) bool {
 	if job := s.Service.JobStatus; job != nil {
 		return *cmp.Or(task.JobIteration, &swarm.Version{}) == job.JobIteration
 	}
 	return s.UpToDate[task.ID]
 }
 
-func endedItself(task swarm.Task) bool {
+func endedItself(task extension.Task) bool {
 	if task.Status.State == swarm.TaskStateRejected {
-		return !extension.Evicted(&swarmv1.TaskStatus{State: swarmv1.TaskState_REJECTED, Message: task.Status.Message})
+		return task.Cause.GetKind() != swarmv1.Cause_EVICTED
 	}
 	return task.Status.State == swarm.TaskStateComplete || task.Status.State == swarm.TaskStateFailed
 }
 
-func hasEnded(task swarm.Task) bool {
+func hasEnded(task extension.Task) bool {
 	stopped := []swarm.TaskState{swarm.TaskStateRejected, swarm.TaskStateShutdown, swarm.TaskStateOrphaned}
 	return endedItself(task) || slices.Contains(stopped, task.Status.State)
 }
 
 // IsLive reports whether a task runs, or is yet to run.
-func IsLive(task swarm.Task) bool {
+func IsLive(task extension.Task) bool {
 	return !hasEnded(task) && task.DesiredState != swarm.TaskStateShutdown && task.DesiredState != swarm.TaskStateRemove
 }
 
 // isStopping reports whether the container of a task may still run, although the swarm has told it to stop.
-func isStopping(task swarm.Task) bool {
+func isStopping(task extension.Task) bool {
 	state := task.Status.State
 	return !IsLive(task) && (state == swarm.TaskStateStarting || state == swarm.TaskStateRunning)
 }
 
 // hasFailed reports whether a task has ended by itself with an error, or although it is to run for ever.
-func hasFailed(s swarm.Service, task swarm.Task) bool {
+func hasFailed(s swarm.Service, task extension.Task) bool {
 	if task.Status.State != swarm.TaskStateComplete {
 		return endedItself(task)
 	}
@@ -434,15 +434,15 @@ func hasFailed(s swarm.Service, task swarm.Task) bool {
 
 // wasInterrupted reports whether the swarm has stopped the task of a job that is tried only once, such as when its
 // node was lost.
-func wasInterrupted(s swarm.Service, task swarm.Task) bool {
+func wasInterrupted(s swarm.Service, task extension.Task) bool {
 	condition := cmp.Or(s.Spec.TaskTemplate.RestartPolicy, &swarm.RestartPolicy{}).Condition
 	isStopped := task.DesiredState == swarm.TaskStateShutdown && !endedItself(task)
 	return s.JobStatus != nil && condition == swarm.RestartPolicyConditionNone && isStopped
 }
 
 // byAge returns a copy of the tasks, with the oldest first.
-func byAge(tasks []swarm.Task) []swarm.Task {
-	return slices.SortedFunc(slices.Values(tasks), func(a, b swarm.Task) int {
+func byAge(tasks []extension.Task) []extension.Task {
+	return slices.SortedFunc(slices.Values(tasks), func(a, b extension.Task) int {
 		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.ID, b.ID))
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/swarm/model/extension"
 )
@@ -22,7 +23,7 @@ func snapshot(s swarm.Service, tasks string) progress.Snapshot {
 	all.Paused = map[string]bool{"8": true}
 	for i, word := range strings.Fields(tasks) {
 		slot, state, _ := strings.Cut(word, ":")
-		task := swarm.Task{ID: fmt.Sprintf("t%02d", i), NodeID: slot, DesiredState: swarm.TaskStateRunning}
+		task := extension.Task{Task: swarm.Task{ID: fmt.Sprintf("t%02d", i), NodeID: slot, DesiredState: swarm.TaskStateRunning}}
 		task.Slot, _ = strconv.Atoi(slot)
 		task.Status.State = swarm.TaskState(state)
 		switch state {
@@ -37,7 +38,7 @@ func snapshot(s swarm.Service, tasks string) progress.Snapshot {
 			task.Status.Message = extension.Awaited.Message()
 		}
 		all.UpToDate[task.ID] = state != "old" && state != "stopping"
-		all.Tasks = append(all.Tasks, task)
+		all.Tasks = append(all.Tasks, extension.Classified(task.Task))
 	}
 	return all
 }
@@ -184,7 +185,7 @@ func TestObserve_showsOldTasks(t *testing.T) {
 func TestObserve_doesNotCountRestartsOfEngines(t *testing.T) {
 	restarted := snapshot(replicas(1), "1:failed 1:failed 1:failed 1:ready")
 	for i := range 3 {
-		restarted.Tasks[i].Status.Err = extension.MessageEngineStopped
+		restarted.Tasks[i].Cause = &swarmv1.Cause{Kind: swarmv1.Cause_ENGINE_STOPPED}
 	}
 	if got := progress.NewTracker(progress.Deployed, nil).Observe(restarted, time.Time{}); got.State != progress.Waiting {
 		t.Errorf("got %+v", got)

@@ -125,7 +125,7 @@ func TestWorker_startsASoleWriterOnlyAfterTheWriterBeforeIt(t *testing.T) {
 				engine.expectAfter(t, time.Second, "old")
 				w.applyAssignments(row.message)
 				engine.expectAfter(t, 59*time.Second, "old")
-				if status := w.statusOf("next"); extension.CauseOf(status.GetErr()) != extension.VolumeBusy {
+				if status := w.statusOf("next"); extension.CauseOf(status).GetKind() != swarmv1.Cause_VOLUME_BUSY {
 					t.Errorf("the waiting task has the status %v", status)
 				}
 				engine.expectAfter(t, time.Second, "next")
@@ -243,7 +243,7 @@ func TestWorker_waitsForAWriterOfAFormerNode(t *testing.T) {
 			t.Helper()
 			engine.expectAfter(t, time.Hour)
 			s := w.statusOf("next")
-			busy := s.GetState() == ready && extension.CauseOf(s.GetErr()) == extension.VolumeBusy
+			busy := s.GetState() == ready && extension.CauseOf(s).GetKind() == swarmv1.Cause_VOLUME_BUSY
 			if !busy || !strings.Contains(s.GetErr(), why) {
 				t.Errorf("the waiting task has the status %v, want %q", s, why)
 			}

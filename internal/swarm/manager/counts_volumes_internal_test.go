@@ -30,14 +30,14 @@ func addWriter(t *testing.T, s *store.Store, name string, r localvolume.Record, 
 }
 
 func TestCountVolumes_namesTheVolumeAndNodeOfEachWait(t *testing.T) {
-	s, waits := storetest.New(t), extension.VolumeWaitMessage("x")
+	s, waits := storetest.New(t), extension.VolumeWait("x", "", "x").Text
 	n2, n3 := localvolume.Node{ID: "2", Hostname: "n2"}, localvolume.Node{ID: "3", Hostname: "n3"}
 	placed := localvolume.Record{Name: "data", State: localvolume.Placed, Node: n2, Copies: []localvolume.Copy{
 		{Node: n3, Origin: localvolume.Separate, Service: "second"},
 	}}
 	addWriter(t, s, "db", placed, waits)
 	addWriter(t, s, "second", placed, waits)
-	addWriter(t, s, "large", placed, extension.NoSuitableNodeMessage(""))
+	addWriter(t, s, "large", placed, extension.NoNodeWait("", "").Text)
 	addWriter(t, s, "queue", localvolume.Record{Name: "jobs", State: localvolume.Ambiguous}, waits)
 	addWriter(t, s, "wiki", localvolume.Record{
 		Name: "pages", State: localvolume.Placed, Node: n2, Move: &localvolume.Move{To: n3, Phase: localvolume.Copying},
@@ -61,7 +61,7 @@ func TestCountVolumes_limitsTheWaits(t *testing.T) {
 	s := storetest.New(t)
 	for i := range maxVolumeWaits + 1 {
 		r := localvolume.Record{Name: "data", State: localvolume.Ambiguous}
-		addWriter(t, s, fmt.Sprint("db", i), r, extension.VolumeWaitMessage("x"))
+		addWriter(t, s, fmt.Sprint("db", i), r, extension.VolumeWait("x", "", "x").Text)
 	}
 	if got := len(countVolumes(s.View(), localvolume.Settings{}).Waiting); got != maxVolumeWaits {
 		t.Errorf("got %d waits, want %d", got, maxVolumeWaits)

@@ -13,14 +13,37 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // statusText matches the fields and methods with the text of a status, as package.Type.Name.
 var statusText = regexp.MustCompile(`^(swarmv1|swarm)\.(Task|Update|Node)Status\.(Get)?(Message|Err)$` +
-	`|^model\.(Task|Update|Node)\.(Message|Error)$`)
+	`|^model\.(Task|Update|Node)\.(Message|Error)$|^model\.Service\.Problem$|^extension\.Wait\.Text$`)
 
 // textMatchers matches the functions that search or compare text.
 var textMatchers = regexp.MustCompile(`^(strings\.(Contains|Has|Cut|Index|EqualFold|Split|Fields)|regexp\.|fmt\.Sscan)`)
+
+// textWriters are the functions of extension that may get the text of a status. They only add to it.
+var textWriters = []string{"extension.JoinNotices", "extension.MigrationMessage"}
+
+// classifying matches the ways in which a client could classify a task by itself.
+var classifying = regexp.MustCompile(`swarmv1\.TaskStatus\b|extension\.Classified\b`)
+
+func TestClients_takeCausesAsTheyArrive(t *testing.T) {
+	for _, p := range packages(t, "./internal/cli/...", "./internal/deploy/...", "./internal/ui/...", "./internal/takeover/...") {
+		for _, name := range p.GoFiles {
+			source, err := os.ReadFile(filepath.Join(p.Dir, name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if use := classifying.Find(source); use != nil {
+				t.Errorf("%s/%s uses %s: read the Cause of a task from skepclient", p.ImportPath, name, use)
+			}
+		}
+	}
+}
 
 func TestStatusText_isComparedOnlyInExtension(t *testing.T) {
 	all := packages(t, "-deps", "-export", "./cmd/skep")
@@ -28,7 +51,7 @@ func TestStatusText_isComparedOnlyInExtension(t *testing.T) {
 	imports := exportImporter(fset, all)
 	for _, p := range all {
 		folder, rest, internal := folderOf(p.ImportPath)
-		if !internal || !slices.Contains([]string{"swarm", "daemon", "takeover", "ui", "cli"}, folder) {
+		if !internal || !slices.Contains([]string{"swarm", "daemon", "takeover", "ui", "cli", "deploy", "skepclient"}, folder) {
 			continue // the others never see a status
 		}
 		if rest == "model/extension" || rest == "manager/store" { // the store only shares equal strings
@@ -46,7 +69,7 @@ func TestStatusText_isComparedOnlyInExtension(t *testing.T) {
 
 func TestStatusText_findsEachKindOfComparison(t *testing.T) {
 	const source = `package p
-import ("strings"; swarmv1 "` + module + `/api/swarm/v1")
+import ("strings"; swarmv1 "` + module + `/api/swarm/v1"; "` + module + `/internal/swarm/model/extension")
 func f(s *swarmv1.TaskStatus, seen map[string]bool) {
 	_ = s.GetMessage() == "started" // found
 	_ = strings.HasPrefix(s.Err, "no") // found
@@ -55,13 +78,15 @@ func f(s *swarmv1.TaskStatus, seen map[string]bool) {
 	}
 	_ = seen[text] // found
 	g(strings.ToLower(text))
+	_ = extension.DataNotices(text) // found
+	_ = extension.JoinNotices(text)
 	_ = text != ""
 	_ = "error: " + text
 }
 func g(text string) bool { return strings.Contains(text, "no") } // found
 `
 	fset := token.NewFileSet()
-	imports := exportImporter(fset, packages(t, "-deps", "-export", "./api/swarm/v1"))
+	imports := exportImporter(fset, packages(t, "-deps", "-export", "./internal/swarm/model/extension"))
 	found := comparisons(t, fset, imports, []*ast.File{parse(t, fset, "p.go", source)})
 	for i, line := range strings.Split(source, "\n") {
 		got := slices.ContainsFunc(found, func(at token.Position) bool { return at.Line == i+1 })
@@ -181,7 +206,9 @@ func (f textFlow) compares(n ast.Node) bool {
 	case *ast.IndexExpr:
 		return f.isText(n.Index)
 	case *ast.CallExpr:
-		return textMatchers.MatchString(f.callee(n)) && slices.ContainsFunc(n.Args, f.isText)
+		callee := f.callee(n)
+		parses := strings.HasPrefix(callee, "extension.") && !slices.Contains(textWriters, callee)
+		return (parses || textMatchers.MatchString(callee)) && slices.ContainsFunc(n.Args, f.isText)
 	}
 	return false
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/skepclient"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -45,8 +45,8 @@ func WaitsForNode(t *model.Task) bool {
 	if t.State != "pending" || !t.Wanted() {
 		return false
 	}
-	cause := extension.CauseOf(t.Error)
-	return cause >= extension.NodesUnavailable && cause <= extension.NoSuitableNode || cause == extension.WaitsForVolume
+	cause := t.Cause.GetKind()
+	return cause == swarmv1.Cause_NO_SUITABLE_NODE || cause == swarmv1.Cause_WAITS_FOR_VOLUME
 }
 
 // Shortage asks the managers what the nodes lack for the first of some tasks that wait; see [WaitsForNode]. The tasks

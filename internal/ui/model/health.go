@@ -4,8 +4,6 @@ import (
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
-
-	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // Health groups the states of tasks, nodes and containers.
@@ -42,13 +40,13 @@ func (t *Task) Running() bool { return t.Health() == Healthy }
 func (t *Task) Lost() bool { return t.Running() && t.Node != nil && t.Node.Health() == Failed }
 
 // HasNotice reports whether the task's error is only a notice.
-func (t *Task) HasNotice() bool { return extension.IsNotice(t.Error) }
+func (t *Task) HasNotice() bool { return t.HasImageNotice() || t.HasDataNotice() }
 
 // HasImageNotice reports whether the task has another image than expected.
-func (t *Task) HasImageNotice() bool { return extension.IsImageNotice(t.Error) }
+func (t *Task) HasImageNotice() bool { return t.Cause.GetImageNotice() }
 
 // HasDataNotice reports whether the task has left data behind, or writes data that ends with it.
-func (t *Task) HasDataNotice() bool { return t.HasNotice() && len(extension.DataNotices(t.Error)) > 0 }
+func (t *Task) HasDataNotice() bool { return t.Cause.GetDataNotice() }
 
 // Failed reports whether the task's state is failed, rejected or orphaned, unless it is Stopped.
 func (t *Task) Failed() bool { return t.Health() == Failed }

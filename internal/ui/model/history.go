@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
-
-	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // MaxHistory is how many starts, and how many failures, a History keeps.
@@ -68,8 +66,7 @@ func (t *Task) hasStarted() bool {
 	case swarm.TaskStateShutdown:
 		return t.ExitCode != 0
 	}
-	_, exited := extension.ExitCode(t.Error)
-	return exited
+	return t.Cause.GetExitCode() != 0
 }
 
 // watchFrom records that all changes of tasks are seen from now on, or with a zero time, that they are not.

@@ -19,7 +19,7 @@ func convertNode(n *swarm.Node) *Node {
 	out := &Node{
 		ID: n.ID, Name: cmp.Or(d.Hostname, n.Spec.Name, n.ID), Addr: n.Status.Addr,
 		Manager: n.Spec.Role == swarm.NodeRoleManager, Availability: string(n.Spec.Availability),
-		State: string(n.Status.State), Message: n.Status.Message,
+		State: string(n.Status.State), Message: n.Status.Message, Silent: extension.MissedHeartbeats(n.Status),
 		Engine: d.Engine.EngineVersion, Platform: platform(d.Platform.OS, d.Platform.Architecture), Labels: n.Spec.Labels,
 		CPUs: float64(d.Resources.NanoCPUs) / nanoCPUs, Memory: d.Resources.MemoryBytes,
 		Skep: can.Skep, engineAPI: can.EngineAPI, EngineLabels: d.Engine.Labels,

@@ -96,18 +96,18 @@ func (p *poller) readChanging(ctx context.Context) error {
 	}
 	ids := slices.Collect(maps.Keys(p.changing))
 	clear(p.changing)
-	answer, err := p.api.TaskList(ctx, client.TaskListOptions{Filters: make(client.Filters).Add("service", ids...)})
+	answer, err := p.api.Tasks(ctx, make(client.Filters).Add("service", ids...))
 	if err == nil {
-		p.update(func(c *cluster) { c.setTasks(convertAll(answer.Items, newTaskState), ids...) })
+		p.update(func(c *cluster) { c.setTasks(convertAll(answer, newTaskState), ids...) })
 	}
 	return err
 }
 
 func (p *poller) readTasks(ctx context.Context) error {
-	answer, err := p.api.TaskList(ctx, client.TaskListOptions{})
+	answer, err := p.api.Tasks(ctx, nil)
 	if err == nil {
 		clear(p.changing)
-		p.update(func(c *cluster) { c.setTasks(convertAll(answer.Items, newTaskState)) })
+		p.update(func(c *cluster) { c.setTasks(convertAll(answer, newTaskState)) })
 	}
 	return err
 }

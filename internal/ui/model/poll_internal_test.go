@@ -1,10 +1,12 @@
 package model
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
 	"io"
+	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -21,14 +23,29 @@ import (
 
 // slowManager is a manager of Docker Engine with so many tasks that a list of all takes two seconds.
 type slowManager struct {
+	serving  sync.WaitGroup
 	mu       sync.Mutex
 	services []swarm.Service
 	tasks    []swarm.Task
 	changing time.Duration // time that it has spent on requests
 }
 
-// RoundTrip implements http.RoundTripper.
-func (m *slowManager) RoundTrip(r *http.Request) (*http.Response, error) {
+// dial returns a connection on which the manager answers one request.
+func (m *slowManager) dial(context.Context, string, string) (net.Conn, error) {
+	ours, theirs := net.Pipe()
+	m.serving.Go(func() {
+		defer ours.Close()
+		if r, err := http.ReadRequest(bufio.NewReader(ours)); err == nil {
+			if response, err := m.answer(r); err == nil {
+				defer response.Body.Close()
+				_ = response.Write(ours) // the client may have gone
+			}
+		}
+	})
+	return theirs, nil
+}
+
+func (m *slowManager) answer(r *http.Request) (*http.Response, error) {
 	m.mu.Lock()
 	var answer any = []string{}
 	cost := 10 * time.Millisecond
@@ -76,7 +93,7 @@ func TestPoller_seesChangesSoonWithoutListingAllTasks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		manager := &slowManager{services: []swarm.Service{{ID: "web"}, {ID: "db"}}}
 		manager.run(1, "a")
-		api, err := client.New(client.WithHTTPClient(&http.Client{Transport: manager}), client.WithAPIVersion("1.51"))
+		api, err := client.New(client.WithHost("tcp://manager.invalid:2375"), client.WithDialContext(manager.dial), client.WithAPIVersion("1.51"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,5 +121,6 @@ func TestPoller_seesChangesSoonWithoutListingAllTasks(t *testing.T) {
 		}
 		cancel()
 		<-done
+		manager.serving.Wait()
 	})
 }

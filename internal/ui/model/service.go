@@ -147,9 +147,9 @@ func (c *cluster) fullService(s *serviceState) *Service {
 	out.History = c.historyOf(s)
 	var worst problem
 	worst, s.expires = problemOf(&out, states, time.Now())
-	out.Problem, out.Pending = worst.reason, worst.pending
+	out.Problem, out.Cause, out.Pending = worst.reason, worst.cause, worst.pending
 	if out.Labels[skeplabel.HeldLabel] != "" {
-		out.Problem, out.Pending = "its deploy has not started it yet; if that has ended, deploy again", true
+		out.Problem, out.Cause, out.Pending = "its deploy has not started it yet; if that has ended, deploy again", nil, true
 	}
 	if out.Update != nil {
 		update := *out.Update
@@ -207,13 +207,14 @@ const settleTime = 10 * time.Second
 // problem is a reason why a task does not run. The zero value means none.
 type problem struct {
 	reason  string
+	cause   *swarmv1.Cause
 	pending bool // the task waits, and has not failed
 }
 
 // problemOf returns the most frequent reason why tasks of a service do not run. tasks must be sorted by slot,
 // then newest first. expires is when the result must be computed again, or zero; see settleTime.
 func problemOf(s *Service, tasks []*taskState, now time.Time) (worst problem, expires time.Time) {
-	reasons := map[problem]int{}
+	reasons := map[string]int{}
 	for i := 0; i < len(tasks); {
 		end := i + 1
 		for end < len(tasks) && s.sameSlot(tasks[end], tasks[i]) {
@@ -223,20 +224,18 @@ func problemOf(s *Service, tasks []*taskState, now time.Time) (worst problem, ex
 		why := slotProblem(s, tasks[i:end])
 		replacesFailed := t.Active() && end > i+1 && tasks[i+1].base.Failed()
 		if why.reason == "" && replacesFailed && now.Sub(t.Since).Abs() < settleTime {
-			why.reason = tasks[i+1].base.reason()
+			why.reason, why.cause = tasks[i+1].base.reason(), tasks[i+1].base.Cause
 			if settled := t.Since.Add(settleTime); expires.IsZero() || settled.Before(expires) {
 				expires = settled
 			}
 		}
 		if why.reason != "" {
-			reasons[why]++
+			reasons[why.reason]++
 		}
-		i = end
-	}
-	for why, n := range reasons {
-		if n > reasons[worst] || n == reasons[worst] && why.reason < worst.reason {
+		if n, most := reasons[why.reason], reasons[worst.reason]; n > most || n == most && why.reason < worst.reason {
 			worst = why
 		}
+		i = end
 	}
 	return worst, expires
 }
@@ -253,13 +252,13 @@ func slotProblem(s *Service, tasks []*taskState) problem {
 		switch {
 		case t.Active() && !t.Running():
 			if t.Error != "" && !t.HasNotice() {
-				return problem{reason: t.Error, pending: true}
+				return problem{reason: t.Error, cause: t.Cause, pending: true}
 			}
 		case t.Failed():
 			if i == 0 && s.Mode == "replicated" && s.Running >= s.Desired {
 				return problem{} // the service has been scaled down since
 			}
-			return problem{reason: t.reason()}
+			return problem{reason: t.reason(), cause: t.Cause}
 		default:
 			return problem{}
 		}

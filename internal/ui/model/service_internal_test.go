@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 func TestService_problemIsTheMostFrequentReason(t *testing.T) {
@@ -37,7 +39,7 @@ func TestService_problemIsTheMostFrequentReason(t *testing.T) {
 			for i, x := range test.tasks {
 				task := swarm.Task{ID: string(rune('a' + i)), ServiceID: "s", Slot: x.slot, DesiredState: x.desired, Status: swarm.TaskStatus{State: x.state, Err: x.err}}
 				task.CreatedAt = time.Unix(int64(-i), 0)
-				c.setTask(newTaskState(&task))
+				c.setTask(newTaskState(new(extension.Classified(task))))
 			}
 			if got := c.viewServices()[0].Problem; got != test.want {
 				t.Errorf("got %q, want %q", got, test.want)
@@ -57,7 +59,7 @@ func TestService_keepsTheProblemUntilARestartedTaskHasSettled(t *testing.T) {
 			if id == "new" {
 				task.DesiredState, task.CreatedAt = "running", time.Now()
 			}
-			c.setTask(newTaskState(&task))
+			c.setTask(newTaskState(new(extension.Classified(task))))
 		}
 		if got := c.viewServices()[0]; got.Problem != "exit 1" || got.Running != 1 {
 			t.Errorf("right after the restart: %+v", got)
@@ -78,7 +80,7 @@ func TestUpdate_countsNewTasks(t *testing.T) {
 	for i, state := range []swarm.TaskState{"running", "running", "preparing"} {
 		task := swarm.Task{ID: string(rune('a' + i)), ServiceID: "s", Slot: i + 1, DesiredState: "running", Status: swarm.TaskStatus{State: state}}
 		task.CreatedAt = started.Add(time.Duration(i-1) * time.Second)
-		c.setTask(newTaskState(&task))
+		c.setTask(newTaskState(new(extension.Classified(task))))
 	}
 	if u := c.viewServices()[0].Update; u.Done != 1 || u.All != 3 {
 		t.Errorf("got %d of %d, want 1 of 3", u.Done, u.All)
@@ -109,7 +111,7 @@ func TestService_ofAJobShowsItsCurrentRunAndSlotZero(t *testing.T) {
 		task := swarm.Task{ID: string(rune('a' + i)), ServiceID: "s", NodeID: x.node, DesiredState: x.desired}
 		task.JobIteration, task.CreatedAt = &swarm.Version{Index: x.run}, time.Unix(int64(i), 0)
 		task.Status.State = x.state
-		c.setTask(newTaskState(&task))
+		c.setTask(newTaskState(new(extension.Classified(task))))
 	}
 	got := c.viewServices()[0]
 	if got.Completed != 1 || got.Problem != "" || got.Tasks[0].Name != "backup.0" {

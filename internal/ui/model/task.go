@@ -21,11 +21,11 @@ type taskState struct {
 	stopExpected    bool // see [Model.ExpectStop]
 }
 
-func newTaskState(t *swarm.Task) *taskState {
+func newTaskState(t *extension.Task) *taskState {
 	out := &taskState{
 		version: t.Version.Index, service: t.ServiceID, node: t.NodeID, slot: t.Slot,
 		base: Task{
-			ID: t.ID, Name: t.Name, Slot: t.Slot, run: t.JobIteration,
+			ID: t.ID, Name: t.Name, Slot: t.Slot, run: t.JobIteration, Cause: t.Cause,
 			State: string(t.Status.State), Desired: string(t.DesiredState),
 			Message: t.Status.Message, Error: t.Status.Err, Created: t.CreatedAt, Since: t.Status.Timestamp,
 		},
@@ -60,9 +60,7 @@ func (c *cluster) setTask(now *taskState) {
 		c.unlinkTask(id)
 		now.stopExpected = old.stopExpected
 	}
-	if now.stopExpected {
-		_, now.base.Stopped = extension.ExitCode(now.base.Error)
-	}
+	now.base.Stopped = now.stopExpected && now.base.Cause.GetExitCode() != 0
 	c.tasks[id] = now
 	c.service(now.service).tasks[id] = now
 	if now.node != "" {

@@ -35,7 +35,7 @@ func pass(c *cluster, id string, at time.Time, err string, states ...swarm.TaskS
 		if state == "failed" || state == "rejected" {
 			task.Status.Err = err
 		}
-		c.setTask(newTaskState(task))
+		c.setTask(newTaskState(new(extension.Classified(*task))))
 	}
 }
 

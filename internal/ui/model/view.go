@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -70,6 +71,7 @@ type Node struct {
 	Availability   string // active, pause or drain
 	State          string // ready, down, ...
 	Message        string // details of State, such as why the node is down, or that other managers cannot reach it
+	Silent         bool   // it is down because it has missed its heartbeats
 	Engine         string // engine version
 	Skep           bool   // runs skep instead of the engine's own swarm mode
 	Platform       string // such as linux/amd64
@@ -91,13 +93,16 @@ type Service struct {
 	Desired, Running       int    // numbers of tasks
 	Problem                string // the most frequent error of pending or failed tasks; "" if there is none
 	Pending                bool   // Problem is that of a task that waits, and not a failure
-	Finished               int    // replicas that have exited with 0, and are not meant to start again
-	Ports                  []string
-	Networks               []string // names
-	Secrets, Configs       []string // names
-	Labels                 map[string]string
-	Created, Updated       time.Time
-	Update                 *Update // the last one; nil if there was none
+
+	Cause *swarmv1.Cause // of Problem; may be nil
+
+	Finished         int // replicas that have exited with 0, and are not meant to start again
+	Ports            []string
+	Networks         []string // names
+	Secrets, Configs []string // names
+	Labels           map[string]string
+	Created, Updated time.Time
+	Update           *Update // the last one; nil if there was none
 
 	Tasks []*Task // sorted by slot, then newest first
 
@@ -129,6 +134,7 @@ type Task struct {
 	Slot            int      // 0 in a global service
 	State, Desired  string   // as in docker service ps, in lower case
 	Message, Error  string
+	Cause           *swarmv1.Cause // why the task waits or has failed; may be nil
 	ExitCode        int
 	Created, Since  time.Time // Since is the time of the last state change
 	Resources       Resources

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -62,7 +61,7 @@ func (l *problemList) add(s *model.Service) *problem {
 	for _, name := range l.services.after(s) {
 		if other := l.services.find(name); other != nil {
 			row := l.add(other)
-			if row != nil && extension.CauseOf(s.Problem) == extension.WaitsForService {
+			if row != nil && s.Cause.GetKind() == swarmv1.Cause_WAITS_FOR_SERVICE {
 				cause = row
 			}
 		}

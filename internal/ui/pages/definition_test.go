@@ -89,7 +89,7 @@ func (d *definedService) changed() { d.web.Updated = d.web.Updated.Add(time.Seco
 func (d *definedService) pending(message string) *model.Task {
 	t := d.task(d.web, 1, nil, "pending", time.Minute)
 	t.Slot, t.Error = 1, message
-	return t
+	return classified(t)
 }
 
 // want checks the texts and links of a page. Those that begin with ! must be absent.
@@ -266,7 +266,8 @@ func TestShortage_showsTheAnswerOfTheManagersWithRemedies(t *testing.T) {
 	}
 	d.User = &access.User{Name: "ann", Role: access.Viewer, Stacks: []string{"shop"}}
 	d.want(webPage, "Needs 2 CPUs", "!/actions/")
-	task.Error = extension.WaitsForMessage("service db")
+	task.Error = extension.ServiceWait("service %s", "db").Text
+	classified(task)
 	d.want(webPage, "!What the nodes lack")
 }
 

@@ -4,52 +4,55 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/skep/skep/internal/swarm/model/extension"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/ui/model"
 )
 
 // sentences explains each cause to users.
-var sentences = [extension.NumCauses]string{
-	extension.NodesUnavailable:      "All nodes are drained, paused or down.",
-	extension.InsufficientResources: "No node has enough free CPU or memory for what the task reserves.",
-	extension.MissingPlugin:         "No node has a plugin that the service needs.",
-	extension.NoRunOptions:          "No node supports the label skep.run. Upgrade skep on the nodes.",
-	extension.NoBoundPorts:          "The label skep.publish needs a node with skep 0.2.0 or later.",
-	extension.NoReadSocket:          "The label skep.socket=read needs a node with skep 0.2.0 or later.",
-	extension.ConstraintsNotMet:     "No node meets the placement constraints of the service.",
-	extension.NoClusterSocket:       "The label skep.socket=cluster needs a manager with skep 0.2.0 or later.",
-	extension.UnsupportedPlatform:   "The image is not made for the platform of any node.",
-	extension.HostPortInUse:         "The port that the task publishes on its node is in use on every suitable node.",
-	extension.MaxReplicasPerNode:    "Every suitable node has as many tasks of this service as it may have.",
-	extension.NoClusterVolumes:      "The service mounts a cluster volume, which skep does not support.",
-	extension.NoSuitableNode:        "No node can take the task now.",
-	extension.WaitsForService:       "The task waits for another service.",
-	extension.WaitsForVolume:        "The task waits for the data of its volume, instead of starting without it.",
-	extension.VolumeBusy:            "The task starts as soon as its volume is free.",
-	extension.PortPublished:         "Another service publishes the same port.",
+var sentences = map[swarmv1.Cause_Kind]string{
+	swarmv1.Cause_NODES_UNAVAILABLE:      "All nodes are drained, paused or down.",
+	swarmv1.Cause_INSUFFICIENT_RESOURCES: "No node has enough free CPU or memory for what the task reserves.",
+	swarmv1.Cause_MISSING_PLUGIN:         "No node has a plugin that the service needs.",
+	swarmv1.Cause_NO_RUN_OPTIONS:         "No node supports the label skep.run. Upgrade skep on the nodes.",
+	swarmv1.Cause_NO_BOUND_PORTS:         "The label skep.publish needs a node with skep 0.2.0 or later.",
+	swarmv1.Cause_NO_READ_SOCKET:         "The label skep.socket=read needs a node with skep 0.2.0 or later.",
+	swarmv1.Cause_CONSTRAINTS_NOT_MET:    "No node meets the placement constraints of the service.",
+	swarmv1.Cause_NO_CLUSTER_SOCKET:      "The label skep.socket=cluster needs a manager with skep 0.2.0 or later.",
+	swarmv1.Cause_UNSUPPORTED_PLATFORM:   "The image is not made for the platform of any node.",
+	swarmv1.Cause_HOST_PORT_IN_USE:       "The port that the task publishes on its node is in use on every suitable node.",
+	swarmv1.Cause_MAX_REPLICAS_PER_NODE:  "Every suitable node has as many tasks of this service as it may have.",
+	swarmv1.Cause_NO_CLUSTER_VOLUMES:     "The service mounts a cluster volume, which skep does not support.",
+	swarmv1.Cause_NO_SUITABLE_NODE:       "No node can take the task now.",
+	swarmv1.Cause_WAITS_FOR_SERVICE:      "The task waits for another service.",
+	swarmv1.Cause_WAITS_FOR_VOLUME:       "The task waits for the data of its volume, instead of starting without it.",
+	swarmv1.Cause_VOLUME_BUSY:            "The task starts as soon as its volume is free.",
+	swarmv1.Cause_PORT_PUBLISHED:         "Another service publishes the same port.",
+	swarmv1.Cause_WAITS_FOR_NODE:         "The task waits until a node that has returned has reported its tasks.",
+	swarmv1.Cause_NETWORK_FULL:           "A network of the task has no free address.",
+	swarmv1.Cause_ADDRESS_TAKEN:          "The fixed address of the task is in use.",
+	swarmv1.Cause_ENGINE_STOPPED:         "The task has probably ended because its engine or machine was restarted.",
 
-	extension.Exited:            "The program ended with an error. Its logs should say why.",
-	extension.OutOfMemory:       "The program was killed because it ran out of memory.",
-	extension.NotHealthyYet:     "The container runs, but gets no requests until its health check passes.",
-	extension.Unhealthy:         "The container was stopped because its health check kept failing.",
-	extension.NoConnections:     "The task was stopped because it accepted no connections on its ports.",
-	extension.DiskFull:          "The disk of the node is full.",
-	extension.PortAllocated:     "Another container on the node uses the port.",
-	extension.AddressInUse:      "Another program on the node uses the port.",
-	extension.ImageMissing:      "The node cannot get the image. Check its name and tag, and whether nodes may pull it.",
-	extension.TagUnknown:        "The registry has no image with this tag.",
-	extension.PullDenied:        "The registry refuses the image. Check its name, and deploy with --with-registry-auth.",
-	extension.PullUnauthorized:  "The registry refuses the image. Deploy with --with-registry-auth after docker login.",
-	extension.PullRateLimited:   "The registry has had too many requests from this node. It will work again later.",
-	extension.PullFailed:        "The node cannot pull the image.",
-	extension.BindSourceMissing: "A directory that the task mounts does not exist on the node.",
-	extension.MountFailed:       "A volume or directory cannot be mounted.",
-	extension.WrongArchitecture: "The program in the image is made for another kind of processor.",
-	extension.CommandNotFound:   "The command is not in the image.",
-	extension.CommandFailed:     "The command cannot be started. Check the command, its user and its directory.",
-	extension.SecretMissing:     "The task needs a secret that it cannot get.",
-	extension.NetworkFailed:     "The task has a problem with a network.",
-	extension.HeartbeatFailure:  "The managers hear nothing from the node: it is off, or the network is broken.",
+	swarmv1.Cause_EXITED:              "The program ended with an error. Its logs should say why.",
+	swarmv1.Cause_OUT_OF_MEMORY:       "The program was killed because it ran out of memory.",
+	swarmv1.Cause_NOT_HEALTHY_YET:     "The container runs, but gets no requests until its health check passes.",
+	swarmv1.Cause_UNHEALTHY:           "The container was stopped because its health check kept failing.",
+	swarmv1.Cause_NO_CONNECTIONS:      "The task was stopped because it accepted no connections on its ports.",
+	swarmv1.Cause_DISK_FULL:           "The disk of the node is full.",
+	swarmv1.Cause_PORT_ALLOCATED:      "Another container on the node uses the port.",
+	swarmv1.Cause_ADDRESS_IN_USE:      "Another program on the node uses the port.",
+	swarmv1.Cause_IMAGE_MISSING:       "The node cannot get the image. Check its name and tag, and whether nodes may pull it.",
+	swarmv1.Cause_TAG_UNKNOWN:         "The registry has no image with this tag.",
+	swarmv1.Cause_PULL_DENIED:         "The registry refuses the image. Check its name, and deploy with --with-registry-auth.",
+	swarmv1.Cause_PULL_UNAUTHORIZED:   "The registry refuses the image. Deploy with --with-registry-auth after docker login.",
+	swarmv1.Cause_PULL_RATE_LIMITED:   "The registry has had too many requests from this node. It will work again later.",
+	swarmv1.Cause_PULL_FAILED:         "The node cannot pull the image.",
+	swarmv1.Cause_BIND_SOURCE_MISSING: "A directory that the task mounts does not exist on the node.",
+	swarmv1.Cause_MOUNT_FAILED:        "A volume or directory cannot be mounted.",
+	swarmv1.Cause_WRONG_ARCHITECTURE:  "The program in the image is made for another kind of processor.",
+	swarmv1.Cause_COMMAND_NOT_FOUND:   "The command is not in the image.",
+	swarmv1.Cause_COMMAND_FAILED:      "The command cannot be started. Check the command, its user and its directory.",
+	swarmv1.Cause_SECRET_MISSING:      "The task needs a secret that it cannot get.",
+	swarmv1.Cause_NETWORK_FAILED:      "The task has a problem with a network.",
 }
 
 // exits are sentences for exit codes with a common meaning.
@@ -67,18 +70,17 @@ var exits = map[int]string{
 }
 
 // reasonOf returns the error of a task with its explanation, which is "" if the cause is unknown.
-func reasonOf(message string) reason {
-	cause := extension.CauseOf(message)
-	if code, ok := extension.ExitCode(message); ok && cause == extension.Exited {
-		return reason{explainExit(code), message}
+func reasonOf(cause *swarmv1.Cause, message string) reason {
+	if cause.GetKind() == swarmv1.Cause_EXITED {
+		return reason{explainExit(int(cause.GetExitCode())), message}
 	}
-	return reason{sentences[cause], message}
+	return reason{sentences[cause.MainKind()], message}
 }
 
-// explainNode returns a sentence for the message of a node, or "". All other causes are about tasks.
-func explainNode(message string) string {
-	if cause := extension.CauseOf(message); cause == extension.HeartbeatFailure {
-		return sentences[cause]
+// explainNode returns a sentence for the message of a node, or "".
+func explainNode(n *model.Node) string {
+	if n.Silent {
+		return "The managers hear nothing from the node: it is off, or the network is broken."
 	}
 	return ""
 }
@@ -110,11 +112,11 @@ func why(t *model.Task) reason {
 	case t.Running():
 		return reason{}
 	case t.Error != "" && !t.HasNotice():
-		return reasonOf(t.Error)
+		return reasonOf(t.Cause, t.Error)
 	case t.Failed() && t.ExitCode != 0:
 		return reason{explainExit(t.ExitCode), t.Message}
 	case t.Failed():
-		return reasonOf(t.Message)
+		return reasonOf(t.Cause, t.Message)
 	case !t.Ended() && (t.Desired == "shutdown" || t.Desired == "remove"):
 		return reason{Sentence: "The task is no longer needed, and will not start."}
 	}

@@ -7,9 +7,12 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -120,7 +123,7 @@ func shop(now time.Time) *model.View {
 		n.Manager, n.Leader = i < 3, i == 0
 	}
 	down := c.Nodes[5]
-	down.State, down.Message = "down", "heartbeat failure"
+	down.State, down.Message, down.Silent = "down", "heartbeat failure", true
 	c.Nodes[6].Availability = "drain"
 	usable := c.Nodes[:5]
 	for i, s := range []struct {
@@ -168,9 +171,11 @@ func (c *cluster) trouble() {
 	for i := range 9 {
 		t := c.task(payments, 3+i%2, c.Nodes[2+i%3], "failed", time.Duration(i)*70*time.Second+20*time.Second)
 		t.Error, t.ExitCode = "task: non-zero exit (137)", 137
+		classified(t)
 	}
 	c.task(payments, 3, c.Nodes[3], "starting", 4*time.Second).Message = "starting"
 	payments.Problem = "task: non-zero exit (137)"
+	payments.Cause = &swarmv1.Cause{Kind: swarmv1.Cause_EXITED, ExitCode: 137}
 	payments.Updated = c.now.Add(-11 * time.Minute)
 	payments.Update = &model.Update{State: "paused", Message: "update paused due to failure or early termination of task " + payments.Tasks[3].ID, Started: c.now.Add(-11 * time.Minute), Done: 1, All: 4}
 	payments.Ports, payments.Secrets, payments.Configs = []string{"8443->443/tcp"}, []string{"shop_card-key", "shop_db-password"}, []string{"shop_payments.toml"}
@@ -179,8 +184,9 @@ func (c *cluster) trouble() {
 	for slot := 1; slot <= 3; slot++ {
 		t := c.task(search, slot, nil, "pending", 26*time.Minute)
 		t.Message, t.Error = "pending task scheduling", "no suitable node (insufficient resources on 5 nodes; 2 nodes not available for new tasks)"
+		classified(t)
 	}
-	search.Problem, search.Pending = search.Tasks[0].Error, true
+	search.Problem, search.Cause, search.Pending = search.Tasks[0].Error, search.Tasks[0].Cause, true
 
 	mail := find("mail")
 	t := c.task(mail, 2, c.Nodes[0], "preparing", 40*time.Second)
@@ -253,3 +259,10 @@ func (w *pipeWriter) Header() http.Header              { return w.header }
 func (w *pipeWriter) WriteHeader(int)                  {}
 func (w *pipeWriter) FlushError() error                { return nil }
 func (w *pipeWriter) SetWriteDeadline(time.Time) error { return nil }
+
+// classified gives a task the cause that its error names, and returns the task.
+func classified(t *model.Task) *model.Task {
+	state := swarmv1.TaskState(swarmv1.TaskState_value[strings.ToUpper(t.State)])
+	t.Cause = extension.CauseOf(&swarmv1.TaskStatus{State: state, Err: t.Error})
+	return t
+}

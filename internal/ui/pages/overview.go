@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skep/skep/internal/swarm/model/extension"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -85,7 +85,7 @@ func nodeProblems(nodes []*model.Node) []*problem {
 		if n.Health() != model.Healthy {
 			all = append(all, &problem{
 				State: nodeState(n), Kind: "node", ID: n.ID, Name: n.Name, Address: "/nodes/" + n.ID,
-				Summary: nodeSummary(n), Reason: reason{explainNode(n.Message), n.Message},
+				Summary: nodeSummary(n), Reason: reason{explainNode(n), n.Message},
 			})
 		}
 	}
@@ -144,7 +144,8 @@ func troubleState(s *model.Service) state {
 		if s.Running == 0 {
 			out.Word = "pending"
 		}
-		if cause := extension.CauseOf(s.Problem); cause == extension.WaitsForService || cause == extension.VolumeBusy {
+		switch s.Cause.GetKind() {
+		case swarmv1.Cause_WAITS_FOR_SERVICE, swarmv1.Cause_WAITS_FOR_NODE, swarmv1.Cause_VOLUME_BUSY:
 			out.Health = model.Waiting
 		}
 		return out
@@ -161,7 +162,7 @@ func troubleState(s *model.Service) state {
 // problemOf returns what is wrong with a service, if anything is.
 func problemOf(s *model.Service) (problem, bool) {
 	p := problem{Kind: "service", ID: s.ID, Name: s.Name, Address: "/services/" + s.ID}
-	p.State, p.Reason = troubleState(s), reasonOf(s.Problem)
+	p.State, p.Reason = troubleState(s), reasonOf(s.Cause, s.Problem)
 	var summary []string
 	n := missing(s)
 	switch {
@@ -178,7 +179,7 @@ func problemOf(s *model.Service) (problem, bool) {
 			summary = append(summary, "Update paused")
 		}
 		if p.Reason.Message == "" {
-			p.Reason = reasonOf(u.Message)
+			p.Reason = reason{Message: u.Message}
 		}
 	}
 	if n > 0 {
@@ -192,7 +193,7 @@ func problemOf(s *model.Service) (problem, bool) {
 	}
 	if t := firstWithoutData(s); t != nil {
 		p.LacksData, p.State = true, state{model.Failed, "waits for data"}
-		p.Reason = reason{sentences[extension.WaitsForVolume], t.Name + " " + t.Error}
+		p.Reason = reason{sentences[swarmv1.Cause_WAITS_FOR_VOLUME], t.Name + " " + t.Error}
 	}
 	p.Summary = strings.Join(summary, ". ")
 	return p, len(summary) > 0
@@ -204,7 +205,7 @@ func firstWithoutData(s *model.Service) *model.Task {
 		return nil
 	}
 	for _, t := range s.Tasks {
-		if t.State == "pending" && t.Wanted() && extension.CauseOf(t.Error) == extension.WaitsForVolume {
+		if t.State == "pending" && t.Wanted() && t.Cause.GetKind() == swarmv1.Cause_WAITS_FOR_VOLUME {
 			return t
 		}
 	}

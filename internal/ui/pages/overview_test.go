@@ -39,6 +39,7 @@ func outage() *model.View {
 		s := c.service(name, name, 1)
 		s.Problem, s.Pending, s.Labels["skep.after"] = message, true, after
 		c.task(s, 1, nil, "pending", time.Minute).Error = message
+		s.Cause = classified(s.Tasks[0]).Cause
 		return s
 	}
 	fails := func(name, after string) {
@@ -46,17 +47,17 @@ func outage() *model.View {
 		s.Problem, s.Labels["skep.after"] = extension.ExitMessage(1, ""), after
 		c.task(s, 1, up, "failed", time.Minute)
 	}
-	waits("api", extension.WaitsForMessage("service shop_db"), "db")
+	waits("api", extension.ServiceWait("service %s", "shop_db").Text, "db")
 	fails("blog", "mail")
-	waits("db", extension.VolumeWaitMessage("data on n2; run skep volume give-up data"), "")
-	waits("egg", extension.WaitsForMessage("service shop_hen"), "hen")
-	waits("front", extension.WaitsForMessage("service shop_api"), "api")
-	waits("hen", extension.WaitsForMessage("service shop_egg"), "egg")
+	waits("db", extension.VolumeWait("data", "", "data on n2; run skep volume give-up data").Text, "")
+	waits("egg", extension.ServiceWait("service %s", "shop_hen").Text, "hen")
+	waits("front", extension.ServiceWait("service %s", "shop_api").Text, "api")
+	waits("hen", extension.ServiceWait("service %s", "shop_egg").Text, "egg")
 	fails("mail", "")
-	pinned := waits("pinned", extension.NoSuitableNodeMessage(""), "")
+	pinned := waits("pinned", extension.NoNodeWait("", "").Text, "")
 	lost := c.task(pinned, 1, down, "running", time.Hour)
 	lost.Desired, lost.Slot, pinned.Tasks[0].Slot, pinned.Running = "shutdown", 1, 1, 0
-	waits("typo", extension.NoSuitableNodeMessage(""), "")
+	waits("typo", extension.NoNodeWait("", "").Text, "")
 	home := &volumestatus.Copy{Node: volumestatus.Node{ID: down.ID, Down: true}}
 	c.Volumes = []*model.Volume{{Name: "data", Status: &volumestatus.Volume{Current: home, Services: []string{"shop_db"}}}}
 	return c.View

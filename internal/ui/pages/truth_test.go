@@ -135,6 +135,7 @@ func TestPages_highlightTheImageNoticeOfARunningTask(t *testing.T) {
 	v := shop(time.Now())
 	s := v.Services[0]
 	s.Tasks[0].Error, s.ImageNotices = extension.LocalImageNotice("unauthorized"), 1
+	classified(s.Tasks[0])
 	for _, path := range []string{"/services", "/services/" + s.ID, "/tasks", "/tasks/" + s.Tasks[0].ID} {
 		body := get(t, New(newFakeFeed(v), Options{}), path).Body.String()
 		if !strings.Contains(body, "own image is used") || strings.Contains(body, "Why it does not run") {

@@ -57,12 +57,12 @@ func TestVolumes_haveStatesOnlyIfTheManagersTrackThem(t *testing.T) {
 }
 
 func TestProblems_ofServicesBeginWithReplicasThatWaitForTheirData(t *testing.T) {
-	v, message := shop(time.Now()), extension.VolumeWaitMessage("data on n2, which is down")
+	v, message := shop(time.Now()), extension.VolumeWait("data", "", "data on n2, which is down").Text
 	v.Services = append(v.Services, &model.Service{
-		Name: "queue", Desired: 4, Running: 1, Problem: extension.NoSuitableNodeMessage(""),
+		Name: "queue", Desired: 4, Running: 1, Problem: extension.NoNodeWait("", "").Text,
 		Tasks: []*model.Task{
-			{Name: "queue.1", State: "pending", Desired: "shutdown", Error: extension.VolumeWaitMessage("old")},
-			{Name: "queue.2", State: "pending", Desired: "running", Error: message},
+			classified(&model.Task{Name: "queue.1", State: "pending", Desired: "shutdown", Error: extension.VolumeWait("old", "", "old").Text}),
+			classified(&model.Task{Name: "queue.2", State: "pending", Desired: "running", Error: message}),
 		},
 	})
 	p := problemsOf(v)[1] // after the node that is down
@@ -87,6 +87,7 @@ func TestPages_highlightTheDataNoticeOfARunningTask(t *testing.T) {
 	v := shop(time.Now())
 	s := v.Services[0]
 	s.Tasks[0].Error, s.DataNotices = extension.ImageVolumeNotice([]string{"/db"}), 1
+	classified(s.Tasks[0])
 	for _, path := range []string{"/services", "/services/" + s.ID, "/tasks", "/tasks/" + s.Tasks[0].ID} {
 		body := get(t, New(newFakeFeed(v), Options{}), path).Body.String()
 		if !strings.Contains(body, dataAtRisk) || strings.Contains(body, "Why it does not run") {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -66,14 +67,14 @@ func TestWhy(t *testing.T) {
 		{
 			"a cause comes before the exit code",
 			model.Task{State: "failed", Error: extension.ExitMessage(137, extension.MessageUnhealthy)},
-			reason{sentences[extension.Unhealthy], "task: non-zero exit (137): dockerexec: unhealthy container"},
+			reason{sentences[swarmv1.Cause_UNHEALTHY], "task: non-zero exit (137): dockerexec: unhealthy container"},
 		},
 		{"only the code is known", model.Task{State: "failed", ExitCode: 127}, reason{"A command is not in the image.", ""}},
 		{"an unknown message stays as it is", model.Task{State: "failed", Error: "<b>odd</b>"}, reason{"", "<b>odd</b>"}},
 		{"a step that takes time", model.Task{State: "preparing", Message: "preparing"}, reason{"The node pulls the image and creates the container.", ""}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if diff := cmp.Diff(tc.want, why(&tc.task)); diff != "" {
+			if diff := cmp.Diff(tc.want, why(classified(&tc.task))); diff != "" {
 				t.Error(diff)
 			}
 		})
@@ -81,18 +82,20 @@ func TestWhy(t *testing.T) {
 }
 
 func TestSentences_explainEveryCause(t *testing.T) {
-	for cause := extension.UnknownCause + 1; cause < extension.NumCauses; cause++ {
-		if sentences[cause] == "" {
-			t.Errorf("cause %d has no sentence: add one to explain.go", cause)
+	for number := range swarmv1.Cause_Kind_name {
+		cause := swarmv1.Cause_Kind(number)
+		needsNone := cause <= swarmv1.Cause_OTHER || cause == swarmv1.Cause_EVICTED || cause == swarmv1.Cause_NOT_LISTENING_YET
+		if sentences[cause] == "" && !needsNone {
+			t.Errorf("cause %s has no sentence: add one to explain.go", cause)
 		}
 	}
 }
 
 func TestExplainNode_usesNoSentenceAboutTasks(t *testing.T) {
-	if explainNode(extension.MessageHeartbeatFailure) == "" {
+	if explainNode(&model.Node{Silent: true}) == "" {
 		t.Error("missed heartbeats are not explained")
 	}
-	if got := explainNode("dial tcp 10.0.0.2:2375: connect: network is unreachable"); got != "" {
+	if got := explainNode(&model.Node{Message: "dial tcp 10.0.0.2:2375: connect: network is unreachable"}); got != "" {
 		t.Errorf("an unreachable engine is explained by %q", got)
 	}
 }

@@ -50,11 +50,12 @@ func exitOf(status *swarmv1.TaskStatus) oneoff.Event {
 	if status.GetState() == swarmv1.TaskState_COMPLETE {
 		return oneoff.Event{ExitCode: new(0)}
 	}
-	code, exited := extension.ExitCode(status.GetErr())
+	cause := extension.CauseOf(status)
+	code := int(cause.GetExitCode())
 	switch {
-	case extension.IsPlainExit(status.GetErr()):
+	case code != 0 && cause.GetKind() == swarmv1.Cause_EXITED && cause.GetSubject() == "":
 		return oneoff.Event{ExitCode: &code}
-	case exited:
+	case code != 0:
 		return oneoff.Event{ExitCode: &code, Message: status.GetErr()}
 	}
 	const cannotExecute, notFound = 126, 127 // as the engine records a failed start

@@ -70,7 +70,7 @@ func TestInfo_namesTheFirstReplicasThatWaitForAVolume(t *testing.T) {
 		}
 	}
 	const first = "WARNING: Replica db.3 waits for the volume data on n2"
-	waits, router := extension.VolumeWaitMessage("data on n2"), swarmapi.New(d.node, nil)
+	waits, router := extension.VolumeWait("data", "", "data on n2").Text, swarmapi.New(d.node, nil)
 	add(1, swarmv1.TaskState_SHUTDOWN, waits)
 	add(2, swarmv1.TaskState_RUNNING, extension.VolumeBusyMessage("data has moved"))
 	add(3, swarmv1.TaskState_RUNNING, waits)

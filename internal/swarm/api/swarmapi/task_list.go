@@ -1,11 +1,11 @@
 package swarmapi
 
 import (
-	api "github.com/moby/moby/api/types/swarm"
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // taskList encodes tasks as Task does. Tasks of one service share a spec, and tasks on
@@ -35,7 +35,7 @@ func newTaskList() *taskList {
 func (l *taskList) write(out *jsonWriter, t *swarmv1.Task) error {
 	// These two fields hide those of the embedded task, which are written below.
 	own := struct {
-		api.Task
+		extension.Task
 		Spec                *struct{} `json:",omitempty"`
 		NetworksAttachments *struct{} `json:",omitempty"`
 	}{Task: convert.TaskWithoutShared(t)}

@@ -44,6 +44,7 @@ type watchedTask struct {
 	JobIteration *api.Version `json:",omitempty"`
 	DesiredState string
 	Status       watchedStatus
+	Cause        *swarmv1.Cause `json:",omitempty"`
 	Spec         watchedSpec
 }
 
@@ -72,7 +73,7 @@ func compactTask(t *swarmv1.Task) *watchedTask {
 	out := &watchedTask{
 		ID: t.GetId(), Version: api.Version{Index: t.GetMeta().GetVersion().GetIndex()}, CreatedAt: convert.Time(t.GetMeta().GetCreatedAt()),
 		Name: t.GetAnnotations().GetName(), ServiceID: t.GetServiceId(), Slot: t.GetSlot(), NodeID: t.GetNodeId(),
-		DesiredState: convert.EnumName(t.GetDesiredState()),
+		DesiredState: convert.EnumName(t.GetDesiredState()), Cause: extension.CauseOf(status),
 		Status: watchedStatus{
 			Timestamp: convert.Time(status.GetTimestamp()), State: convert.EnumName(status.GetState()), Message: status.GetMessage(), Err: status.GetErr(),
 		},

@@ -123,6 +123,11 @@ type exhaustedError string
 func (s exhaustedError) Error() string { return string(s) }
 func (exhaustedError) Unwrap() error   { return errdefs.ErrResourceExhausted }
 
+// fullError is like exhaustedError, and keeps the cause that tasks show.
+type fullError struct{ error }
+
+func (e fullError) Unwrap() []error { return []error{e.error, errdefs.ErrResourceExhausted} }
+
 // take allocates any address from the pools.
 func (n *network) take(pools []*ipam.Pool) (address, error) {
 	for _, p := range pools {
@@ -130,7 +135,7 @@ func (n *network) take(pools []*ipam.Pool) (address, error) {
 			return address{n, a}, nil
 		}
 	}
-	return address{}, exhaustedError(extension.NetworkFullMessage(n.name, pools[0].Subnet().String()))
+	return address{}, fullError{extension.NetworkFullError(n.name, pools[0].Subnet().String())}
 }
 
 // hold allocates a specific address.

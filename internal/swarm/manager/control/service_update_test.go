@@ -356,7 +356,7 @@ func TestUpdateService_keepsThePreviousSpecWhileTheNewOneFitsNowhere(t *testing.
 	s := newSwarm(t)
 	good, bad := updatingWeb(t, s, swarmv1.UpdateStatus_UPDATING)
 	waiting := tasks.New(nil, bad, 1, "", time.Now())
-	waiting.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_PENDING, Err: extension.NoSuitableNodeMessage("")}
+	waiting.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_PENDING, Err: extension.NoNodeWait("", "").Text}
 	s.add(t, tasks.New(nil, good, 1, "", time.Now()), waiting)
 	updated := must[*swarmv1.Service](t)(s.updateServiceSpec(t, good.GetId(), webSpec("web", scaledTo(3), image("next"))))
 	if !proto.Equal(updated.GetPreviousSpec(), good.GetSpec()) {

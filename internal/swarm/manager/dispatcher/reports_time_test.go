@@ -14,6 +14,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/dispatcher"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
@@ -184,6 +185,24 @@ func TestSession_checksDescriptions(t *testing.T) {
 		}
 		if status.Code(err) != codes.ResourceExhausted {
 			t.Errorf("200 large descriptions at once: got %v", err)
+		}
+	})
+}
+
+func TestUpdateTaskStatus_findsTheCauseItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, web := swarmWithoutTimeouts(t), task("a", "n0", assigned)
+		web.Spec = &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{Image: "web:2"}}}
+		create(t, s, web)
+		d, stop := lead(t, s)
+		defer stop()
+		claim := &swarmv1.TaskStatus{State: swarmv1.TaskState_REJECTED, Err: "manifest unknown"}
+		extension.SetCause(claim, &swarmv1.Cause{Kind: swarmv1.Cause_EVICTED})
+		err := join(t, d, "n0").report(d, "a", claim)
+		synctest.Wait()
+		got := s.View().Tasks.Get("a").GetStatus().GetCause()
+		if err != nil || got.GetKind() != swarmv1.Cause_TAG_UNKNOWN || got.GetSubject() != "web:2" {
+			t.Errorf("got the cause %v, %v", got, err)
 		}
 	})
 }

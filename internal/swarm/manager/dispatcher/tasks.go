@@ -15,6 +15,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/reported"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
@@ -57,6 +58,7 @@ func (d *Dispatcher) UpdateTaskStatus(ctx context.Context, request *swarmv1.Upda
 		}
 		reported.DropUnknown(s)
 		s.Message, s.Err = truncate(s.GetMessage()), truncate(s.GetErr())
+		extension.SetReportedCause(s, t)
 		// States only advance, but the rest of a status can change any number of times.
 		if s.GetState() == t.GetStatus().GetState() && isNewer(t.GetStatus(), s) {
 			if err := r.writes.Allow(nodeID, t.SizeVT()+s.SizeVT(), time.Now()); err != nil {

@@ -193,7 +193,7 @@ func TestFits(t *testing.T) {
 			if got := f.Lacks(g, "n"); (len(got) == 0) != (want == "") {
 				t.Errorf("the lacks are %v, but the reason is %q", got, want)
 			}
-			if got := f.Explain(g); want != "" && (got.Error() != want || !got.MatchesMessage(want)) {
+			if got := f.Explain(g); want != "" && (got.Error() != want || !got.Matches(stored(want))) {
 				t.Errorf("the reason is %q, want %q", got, want)
 			}
 		})
@@ -217,8 +217,8 @@ func TestExplain_startsWithTheMostCommonReason(t *testing.T) {
 	if got := why.Error(); got != "no suitable node (insufficient resources on 4 nodes; 1 node not available for new tasks)" {
 		t.Errorf("got the reason %q", got)
 	}
-	if !why.MatchesMessage("no suitable node (insufficient resources on 1 node)") || why.MatchesMessage("no suitable node (1 node not available for new tasks)") {
-		t.Error("MatchesMessage must ignore the numbers of nodes, and only those")
+	if !why.Matches(stored("no suitable node (insufficient resources on 1 node)")) || why.Matches(stored("no suitable node (1 node not available for new tasks)")) {
+		t.Error("Matches must ignore the numbers of nodes, and only those")
 	}
 	if got := nodeset.New().Explain(g).Error(); got != "no suitable node" {
 		t.Errorf("without nodes: got the reason %q, want \"no suitable node\"", got)
@@ -278,4 +278,9 @@ func TestSet_removesUnusedClassesOfNodes(t *testing.T) {
 	if places := f.Place(same, 1, time.Time{}); len(places) != 1 {
 		t.Error("the unchanged node is no longer found")
 	}
+}
+
+// stored returns the wait of a task that an older leader has given an error.
+func stored(err string) extension.Wait {
+	return extension.Wait{Text: err, Cause: extension.CauseOf(&swarmv1.TaskStatus{State: swarmv1.TaskState_PENDING, Err: err})}
 }

@@ -9,6 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/constraint"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -41,7 +42,7 @@ func (s *Set) Lacks(g *Group, nodeID string) (all []fit.Lack) {
 	case platforms:
 		addIf(true, fit.Other, "a platform of its image", platform.GetOs()+"/"+platform.GetArchitecture())
 	default:
-		addIf(why != fits, fit.Other, "a node that supports its settings", causes[why].Refusal())
+		addIf(why != fits, fit.Other, "a node that supports its settings", extension.RefusalText(causes[why]))
 	}
 	for _, p := range g.claim.Ports {
 		key, ok := hostPort(p)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
@@ -30,19 +31,19 @@ const (
 )
 
 // causes maps the reasons to the causes that tasks show.
-var causes = [reasons]extension.Cause{
-	unavailable: extension.NodesUnavailable,
-	resources:   extension.InsufficientResources,
-	plugins:     extension.MissingPlugin,
-	runOptions:  extension.NoRunOptions,
-	boundPorts:  extension.NoBoundPorts,
-	readSocket:  extension.NoReadSocket,
-	constraints: extension.ConstraintsNotMet,
-	socket:      extension.NoClusterSocket,
-	platforms:   extension.UnsupportedPlatform,
-	ports:       extension.HostPortInUse,
-	replicas:    extension.MaxReplicasPerNode,
-	volumes:     extension.NoClusterVolumes,
+var causes = [reasons]swarmv1.Cause_Kind{
+	unavailable: swarmv1.Cause_NODES_UNAVAILABLE,
+	resources:   swarmv1.Cause_INSUFFICIENT_RESOURCES,
+	plugins:     swarmv1.Cause_MISSING_PLUGIN,
+	runOptions:  swarmv1.Cause_NO_RUN_OPTIONS,
+	boundPorts:  swarmv1.Cause_NO_BOUND_PORTS,
+	readSocket:  swarmv1.Cause_NO_READ_SOCKET,
+	constraints: swarmv1.Cause_CONSTRAINTS_NOT_MET,
+	socket:      swarmv1.Cause_NO_CLUSTER_SOCKET,
+	platforms:   swarmv1.Cause_UNSUPPORTED_PLATFORM,
+	ports:       swarmv1.Cause_HOST_PORT_IN_USE,
+	replicas:    swarmv1.Cause_MAX_REPLICAS_PER_NODE,
+	volumes:     swarmv1.Cause_NO_CLUSTER_VOLUMES,
 }
 
 // Refusal contains the number of nodes for each reason why a task cannot be placed.
@@ -61,29 +62,31 @@ func (s *Set) Explain(g *Group) Refusal {
 	return r
 }
 
-// Error returns a message for users, with the most frequent reason first.
-func (r Refusal) Error() string {
+// Wait returns the refusal for the status of a task, with the most frequent reason first.
+func (r Refusal) Wait() extension.Wait {
 	var parts []string
+	var refusals []*swarmv1.Cause_Refusal
 	for _, why := range r.order() {
+		refusals = append(refusals, &swarmv1.Cause_Refusal{Kind: causes[why], Nodes: int32(r.counts[why])})
 		nodes := fmt.Sprintf("%d nodes", r.counts[why])
 		if r.counts[why] == 1 {
 			nodes = "1 node"
 		}
 		if why == unavailable {
-			parts = append(parts, nodes+" "+causes[why].Refusal())
+			parts = append(parts, nodes+" "+extension.RefusalText(causes[why]))
 		} else {
-			parts = append(parts, causes[why].Refusal()+" on "+nodes)
+			parts = append(parts, extension.RefusalText(causes[why])+" on "+nodes)
 		}
 	}
-	return extension.NoSuitableNodeMessage(strings.Join(parts, "; "))
+	return extension.NoNodeWait(strings.Join(parts, "; "), "", refusals...)
 }
+
+// Error returns the text of Wait.
+func (r Refusal) Error() string { return r.Wait().Text }
 
 // Reason returns the most frequent reason without the number of nodes, or "" if there is none.
 func (r Refusal) Reason() string {
-	if order := r.order(); len(order) > 0 {
-		return causes[order[0]].Refusal()
-	}
-	return ""
+	return extension.RefusalText(r.Wait().Cause.MainKind())
 }
 
 func (r Refusal) order() (order []reason) {
@@ -96,13 +99,13 @@ func (r Refusal) order() (order []reason) {
 	return order
 }
 
-// MatchesMessage reports whether an earlier message still mentions the most frequent reason. Its numbers
-// of nodes may be outdated.
-func (r Refusal) MatchesMessage(text string) bool {
+// Matches reports whether an earlier wait still has the most frequent reason. Its numbers of nodes may be outdated.
+func (r Refusal) Matches(earlier extension.Wait) bool {
 	if order := r.order(); len(order) > 0 {
-		return causes[order[0]].MentionedIn(text)
+		isMain := func(known *swarmv1.Cause_Refusal) bool { return known.GetKind() == causes[order[0]] }
+		return slices.ContainsFunc(earlier.Cause.GetRefusals(), isMain)
 	}
-	return text == r.Error()
+	return earlier.SameText(r.Wait())
 }
 
 // MayBeOutdated reports whether the most frequent reason may apply to no node after a number of changes of nodes.

@@ -14,7 +14,8 @@ import (
 
 // planEvictions checks the tasks of each changed node, and adds a REJECTED status to r for those that must leave.
 func (cs *clusterState) planEvictions(r *round) {
-	rejected := r.status(swarmv1.TaskState_REJECTED, extension.MessageEvicted, extension.MessageEvicted)
+	cause := &swarmv1.Cause{Kind: swarmv1.Cause_EVICTED}
+	rejected := r.status(swarmv1.TaskState_REJECTED, extension.MessageEvicted, extension.MessageEvicted, cause)
 	constraints := constraintCache{}
 	for id, before := range cs.changedNodes {
 		n := r.view.Nodes.Get(id)

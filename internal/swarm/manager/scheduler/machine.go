@@ -59,9 +59,10 @@ func (cs *clusterState) machineOf(view *store.View, g *group) string {
 	return id
 }
 
-// explainMachine returns why the task of g waits for the result of machineOf.
-func (cs *clusterState) explainMachine(g *group, n *swarmv1.Node) string {
-	return extension.NoSuitableNodeMessage(fmt.Sprintf("%s on %s, where clients reach this replica; "+
-		"to start it at another address, add the constraint node.hostname!=%[2]s",
-		cs.nodes.ExplainOn(g.requirements, n.GetId()).Reason(), localvolume.NodeOf(n)))
+// explainOnlyNode returns why the task of g does not fit on the only node that will do. advice follows the node's
+// name, and has %s for that name.
+func (cs *clusterState) explainOnlyNode(g *group, n *swarmv1.Node, advice string) extension.Wait {
+	refusal, name := cs.nodes.ExplainOn(g.requirements, n.GetId()), localvolume.NodeOf(n)
+	details := fmt.Sprintf("%s on %s, "+advice, refusal.Reason(), name, name)
+	return extension.NoNodeWait(details, n.GetId(), refusal.Wait().Cause.GetRefusals()...)
 }

@@ -2,12 +2,14 @@ package scheduler
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -33,11 +35,11 @@ func (cs *clusterState) placeGroup(r *round, g *group) {
 	reason, recheck := startorder.TaskReason(r.view, r.view.Services.Get(g.key.service), g.first(), r.now, cs.confirmed)
 	r.recheckAt(recheck)
 	reason = cmp.Or(reason, r.awaitedReports[g.key.service])
-	if reason == "" && r.now.Before(g.retryAt) {
-		reason = g.networkError
+	if reason.Text == "" && g.networkError != nil && r.now.Before(g.retryAt) {
+		reason = networkWait(g.networkError)
 		r.recheckAt(g.retryAt)
 	}
-	if reason != "" {
+	if reason.Text != "" {
 		g.resetAnswers()
 		r.report(g, reason)
 		return
@@ -52,11 +54,18 @@ func (cs *clusterState) placeGroup(r *round, g *group) {
 	}
 }
 
+// networkWait returns the wait of a task after an error of Network.Attach.
+func networkWait(err error) extension.Wait {
+	known, _ := errors.AsType[extension.Wait](err)
+	cause := cmp.Or(known.Cause, &swarmv1.Cause{Kind: swarmv1.Cause_NETWORK_FAILED})
+	return extension.Wait{Text: err.Error(), Cause: cause}
+}
+
 // placeWithoutVolumes places tasks by their requirements alone. If no node fit in the last round, it checks only
 // the nodes that have changed since.
 func (cs *clusterState) placeWithoutVolumes(r *round, g *group) {
 	count := g.waiting
-	if g.networkError != "" {
+	if g.networkError != nil {
 		count = 1 // address allocation failed last time, so probe with a single task
 	}
 	var places []nodeset.Placement
@@ -75,8 +84,8 @@ func (cs *clusterState) placeWithoutVolumes(r *round, g *group) {
 	if !g.noNodeFits || g.refusal.MayBeOutdated(g.nodeChanges) {
 		g.refusal, g.nodeChanges = cs.explain(g), 0
 	}
-	g.noNodeFits, g.networkError = true, ""
-	r.reportFrom(g, rest, g.refusal.Error(), g.refusal.MatchesMessage)
+	g.noNodeFits, g.networkError = true, nil
+	r.reportFrom(g, rest, g.refusal.Wait(), g.refusal.Matches)
 }
 
 // changedFor returns the IDs of the changed nodes that matter to g.

@@ -9,6 +9,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 const (
@@ -21,9 +22,9 @@ const (
 type round struct {
 	view           *store.View
 	now            time.Time
-	changed        []string          // IDs of the nodes that have changed since the last round
-	changedSet     map[string]bool   // built from changed on first use
-	awaitedReports map[string]string // see clusterState.awaitedReports
+	changed        []string                  // IDs of the nodes that have changed since the last round
+	changedSet     map[string]bool           // built from changed on first use
+	awaitedReports map[string]extension.Wait // see clusterState.awaitedReports
 
 	updates     []statusUpdate
 	volumeMoves []volumeMove
@@ -77,7 +78,7 @@ func (cs *clusterState) beginRound(view *store.View, now time.Time) *round {
 	}
 	for _, g := range cs.groupOrder {
 		siteChanged := cs.volumesChanged && g.hasVolumes()
-		if cs.driverChanged || siteChanged || g.networkError != "" {
+		if cs.driverChanged || siteChanged || g.networkError != nil {
 			g.resetAnswers()
 		}
 		if cs.networkChanged {
@@ -88,8 +89,8 @@ func (cs *clusterState) beginRound(view *store.View, now time.Time) *round {
 	cs.driverChanged, cs.networkChanged, cs.volumesChanged = false, false, false
 
 	r := &round{view: view, now: now, changed: cs.nodes.Changed(), awaitedReports: cs.awaitedReports(view)}
-	r.assigned = r.status(swarmv1.TaskState_ASSIGNED, messageAssigned, "")
-	r.confirmed = r.status(swarmv1.TaskState_ASSIGNED, messageConfirmed, "")
+	r.assigned = r.status(swarmv1.TaskState_ASSIGNED, messageAssigned, "", nil)
+	r.confirmed = r.status(swarmv1.TaskState_ASSIGNED, messageConfirmed, "", nil)
 	return r
 }
 
@@ -100,8 +101,10 @@ func (r *round) recheckAt(at time.Time) {
 	}
 }
 
-func (r *round) status(state swarmv1.TaskState, message, err string) *swarmv1.TaskStatus {
-	return &swarmv1.TaskStatus{State: state, Timestamp: timestamppb.New(r.now), Message: message, Err: err}
+func (r *round) status(state swarmv1.TaskState, message, err string, cause *swarmv1.Cause) *swarmv1.TaskStatus {
+	s := &swarmv1.TaskStatus{State: state, Timestamp: timestamppb.New(r.now), Message: message, Err: err}
+	extension.SetCause(s, cause)
+	return s
 }
 
 // assign adds an assignment to r for each placement, taking the waiting tasks of g in order. It returns the index
@@ -123,26 +126,27 @@ func (r *round) assign(g *group, places []nodeset.Placement) (rest int) {
 }
 
 // report gives all tasks of g a reason for waiting. An empty reason leaves their statuses unchanged.
-func (r *round) report(g *group, reason string) {
-	if reason != "" {
-		r.reportFrom(g, 0, reason, func(known string) bool { return known == reason })
+func (r *round) report(g *group, reason extension.Wait) {
+	if reason.Text != "" {
+		r.reportFrom(g, 0, reason, reason.SameText)
 	}
 }
 
 // reportFrom adds a PENDING status with the given reason to r for each task in g.tasks[rest:]. To avoid
 // needless writes, it skips tasks that already have an equivalent error according to sameReason.
-func (r *round) reportFrom(g *group, rest int, reason string, sameReason func(string) bool) {
+func (r *round) reportFrom(g *group, rest int, reason extension.Wait, sameReason func(extension.Wait) bool) {
 	if !sameReason(g.reason) {
 		g.reason, g.reported = reason, 0
 	}
 	var status *swarmv1.TaskStatus
 	for _, t := range g.tasks[max(g.reported, rest):] {
 		pending := t.GetStatus().GetState() == swarmv1.TaskState_PENDING
-		if t == nil || (pending && sameReason(t.GetStatus().GetErr())) {
+		known := extension.Wait{Text: t.GetStatus().GetErr(), Cause: extension.CauseOf(t.GetStatus())}
+		if t == nil || (pending && sameReason(known)) {
 			continue
 		}
 		if status == nil {
-			status = r.status(swarmv1.TaskState_PENDING, messagePending, g.reason)
+			status = r.status(swarmv1.TaskState_PENDING, messagePending, g.reason.Text, g.reason.Cause)
 		}
 		r.updates = append(r.updates, statusUpdate{task: t, status: status, group: g})
 	}

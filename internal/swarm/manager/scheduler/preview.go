@@ -80,7 +80,7 @@ func (p Preview) siteLacks(g *group, nodeID string) []fit.Lack {
 	switch site, machine := g.site, p.cs.machineOf(p.round.view, g); {
 	case machine != "" && machine != nodeID:
 		return lack("the address at which clients reach it", "it is that of "+p.nameOf(machine))
-	case site.Wait != "":
+	case site.Wait.Text != "":
 		return lack("its data", "not available now")
 	case site.Required && site.Node != nodeID:
 		return lack("the data of "+site.Record.Name, "it is on "+p.nameOf(site.Node))

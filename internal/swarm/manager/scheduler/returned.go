@@ -25,15 +25,15 @@ func (cs *clusterState) trackDeferredStop(old, t *swarmv1.Task) {
 }
 
 // awaitedReports returns why the tasks of some services must wait for a node that has returned, by service ID.
-func (cs *clusterState) awaitedReports(view *store.View) map[string]string {
+func (cs *clusterState) awaitedReports(view *store.View) map[string]extension.Wait {
 	if len(cs.deferredStops) == 0 {
 		return nil
 	}
-	reasons := make(map[string]string)
+	reasons := make(map[string]extension.Wait)
 	for _, t := range cs.deferredStops {
-		if n := view.Nodes.Get(t.GetNodeId()); !tasks.NodeDown(n) {
-			reason := extension.WaitsForMessage("node " + localvolume.NodeOf(n).String() + " to report which tasks still run")
-			reasons[t.GetServiceId()] = max(reasons[t.GetServiceId()], reason) // the same node in each round
+		n, known := view.Nodes.Get(t.GetNodeId()), reasons[t.GetServiceId()]
+		if !tasks.NodeDown(n) && n.GetId() >= known.Cause.GetNodeId() { // the same node in each round
+			reasons[t.GetServiceId()] = extension.NodeWait(localvolume.NodeOf(n).String(), n.GetId())
 		}
 	}
 	return reasons

@@ -51,6 +51,9 @@ func TestRun_startsServicesInTheirOrder(t *testing.T) {
 	waits := func(reason string) {
 		t.Helper()
 		s.until(reason, func(v *store.View) bool { return v.Tasks.Get("web.1").GetStatus().GetErr() == reason })
+		if cause := s.settled().Tasks.Get("web.1").GetStatus().GetCause(); cause.GetSubject() != "db" {
+			t.Errorf("%s: the stored cause is %v", reason, cause)
+		}
 	}
 	waits("waits for service db, which does not exist")
 	s.create(service("db", 1, reserving(1))...)

@@ -86,12 +86,12 @@ type group struct {
 	waiting int             // number of non-nil entries in tasks
 	answers
 
-	networkError string // the error of the last Network.Attach; empty if it succeeded
+	networkError error // the error of the last Network.Attach; nil if it succeeded
 	retry        backoff.Backoff
 	retryAt      time.Time // when to retry after networkError
 
-	reason   string // why the tasks wait, as shown to users
-	reported int    // tasks[:reported] already have reason in their status
+	reason   extension.Wait // why the tasks wait, as shown to users
+	reported int            // tasks[:reported] already have reason in their status
 }
 
 // answers caches what earlier rounds have computed for a group. With the zero value, a round computes everything.

@@ -37,7 +37,7 @@ func (cs *clusterState) placeWithVolumes(r *round, g *group) {
 		r.assign(g, places)
 		return
 	}
-	g.networkError = ""
+	g.networkError = nil
 	if g.key.node == "" && cs.volumeSettings.MoveLimit > 0 && volumes.Follows(r.view, g.site, g.first()) {
 		r.stranded = append(r.stranded, g)
 	} else {
@@ -65,7 +65,7 @@ func (cs *clusterState) reserveAtSite(r *round, g *group) []nodeset.Placement {
 	switch machine := cs.machineOf(r.view, g); {
 	case machine != "":
 		return cs.reserveAmong(r, g, 1, []string{machine})
-	case site.Unknown, site.Wait != "", g.key.node != "" && !site.Allows(g.key.node):
+	case site.Unknown, site.Wait.Text != "", g.key.node != "" && !site.Allows(g.key.node):
 		return nil
 	case g.key.node != "":
 		return cs.reserve(r, g, 1)
@@ -97,13 +97,14 @@ func (cs *clusterState) waitsForRoom(g *group) bool {
 	return g.site.WaitsForRoom && cs.nodes.MayFit(g.requirements, g.site.Node)
 }
 
-// explainSite returns why the task of g has no node, or "" while the volume controller has yet to decide.
-func (cs *clusterState) explainSite(view *store.View, g *group) string {
+// explainSite returns why the task of g has no node, or no wait while the volume controller has yet to decide.
+func (cs *clusterState) explainSite(view *store.View, g *group) extension.Wait {
 	site := g.site
 	switch machine := cs.machineOf(view, g); {
 	case machine != "":
-		return cs.explainMachine(g, view.Nodes.Get(machine))
-	case site.Unknown, site.Wait != "":
+		return cs.explainOnlyNode(g, view.Nodes.Get(machine), "where clients reach this replica; "+
+			"to start it at another address, add the constraint node.hostname!=%s")
+	case site.Unknown, site.Wait.Text != "":
 		return site.Wait
 	case site.Required:
 		return cs.explainVolumeNode(view, g, "")
@@ -111,12 +112,10 @@ func (cs *clusterState) explainSite(view *store.View, g *group) string {
 		byCandidates := func(a, b *localvolume.Record) int { return len(a.Candidates) - len(b.Candidates) }
 		return restrictionReason(slices.MinFunc(site.Restrictions, byCandidates), "every suitable node", "NODE")
 	case cs.waitsForRoom(g):
-		name := localvolume.NodeOf(view.Nodes.Get(site.Node))
-		return extension.NoSuitableNodeMessage(fmt.Sprintf("%s on %s, which has the data of this replica's local "+
-			"volume; make room there, or add the constraint node.hostname!=%[2]s to start it elsewhere without the data",
-			cs.nodes.ExplainOn(g.requirements, site.Node).Reason(), name))
+		return cs.explainOnlyNode(g, view.Nodes.Get(site.Node), "which has the data of this replica's local volume; "+
+			"make room there, or add the constraint node.hostname!=%s to start it elsewhere without the data")
 	}
-	return cs.explain(g).Error()
+	return cs.explain(g).Wait()
 }
 
 func (cs *clusterState) fitsAnywhere(view *store.View, g *group) bool {
@@ -130,7 +129,7 @@ func (cs *clusterState) fitsAnywhere(view *store.View, g *group) bool {
 
 // restrictionReason returns the error of a task that can run only where it would get a wrong copy of a volume. where
 // describes those nodes, and node stands for one of them in commands.
-func restrictionReason(r *localvolume.Record, where, node string) string {
+func restrictionReason(r *localvolume.Record, where, node string) extension.Wait {
 	format := "%s, which %s lacks; create it there, or choose a copy: skep volume use %[1]s NODE"
 	switch isDirectory := localvolume.IsDirectory(r.Name); {
 	case r.State == localvolume.Shared && isDirectory:
@@ -146,7 +145,7 @@ func restrictionReason(r *localvolume.Record, where, node string) string {
 		format = "%s, which was given up, and %s has an older copy; use one: skep volume use %[1]s %[3]s, " +
 			"or remove one: docker volume rm %[3]s/%[1]s"
 	}
-	return extension.VolumeWaitMessage(fmt.Sprintf(format, r.Name, where, node))
+	return extension.VolumeWait(r.Name, "", fmt.Sprintf(format, r.Name, where, node))
 }
 
 // moveCommand says how a user takes a volume to a node.
@@ -159,7 +158,7 @@ func moveCommand(r *localvolume.Record, node string) string {
 
 // explainVolumeNode is explainSite for a task that cannot run on the only node with its data. obstacle, unless
 // empty, is why planVolumeMoves has not moved the data.
-func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle string) string {
+func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle string) extension.Wait {
 	t, site, n := g.tasks[0], g.site, view.Nodes.Get(g.site.Node)
 	record, home := site.Record, site.Record.Node
 	service := t.GetServiceAnnotations().GetName()
@@ -224,5 +223,6 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 	if notes.DrainedNode != "" && tasks.Running(view.Tasks.Get(cmp.Or(notes.Succeeds, notes.Replaces))) {
 		problem += "; its earlier task runs on"
 	}
-	return extension.VolumeWaitMessage(fmt.Sprintf("%s on %s, which %s; %s", record.Name, home, problem, remedy))
+	text := fmt.Sprintf("%s on %s, which %s; %s", record.Name, home, problem, remedy)
+	return extension.VolumeWait(record.Name, site.Node, text)
 }

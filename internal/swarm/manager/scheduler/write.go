@@ -106,15 +106,15 @@ func (s *Scheduler) attach(tx *store.Tx, t *swarmv1.Task, g *group) bool {
 	if !g.needsNetwork || s.network == nil {
 		return true
 	}
-	if g.networkError != "" && time.Now().Before(g.retryAt) {
+	if g.networkError != nil && time.Now().Before(g.retryAt) {
 		return false // Attach just failed for another task of the group
 	}
 	if err := s.network.Attach(tx, t); err != nil {
-		g.networkError = err.Error()
+		g.networkError = err
 		g.retryAt = time.Now().Add(g.retry.Next())
 		return false
 	}
-	g.networkError = ""
+	g.networkError = nil
 	g.retry.Reset()
 	return true
 }

@@ -89,7 +89,7 @@ func (w *simulatedSwarm) missing(view *store.View, s *swarmv1.Service) string {
 			return "" // unfinishedVolumes has checked its reason
 		}
 	}
-	if startorder.Reason(view, s) != "" {
+	if startorder.Reason(view, s).Text != "" {
 		return "" // it waits for a service that may have been removed, or cannot run
 	}
 	if extension.MentionsMigration(s.GetUpdateStatus()) && behaviour(&swarmv1.Task{Spec: s.GetSpec().GetTask()}) == deaf {
@@ -246,7 +246,7 @@ func unbalanced(view *store.View) string {
 				serving++
 			}
 		}
-		if serving != s.GetSpec().GetReplicated().GetReplicas() || startorder.Reason(view, s) != "" {
+		if serving != s.GetSpec().GetReplicated().GetReplicas() || startorder.Reason(view, s).Text != "" {
 			continue
 		}
 		for n := range view.Nodes.All() {

@@ -80,11 +80,27 @@ func (r *invariants) violation(format string, args ...any) {
 	r.breaches = append(r.breaches, text)
 }
 
+// checkCauses checks that each error of a task is stored with its cause, and that its text alone means the same.
+func (r *invariants) checkCauses(c *store.Commit) {
+	for _, e := range c.Events {
+		t, _ := e.Object.(*swarmv1.Task)
+		s := t.GetStatus()
+		if s.GetErr() == "" || extension.NoticeOf(s) != "" {
+			continue
+		}
+		ofText := extension.CauseOf(&swarmv1.TaskStatus{State: s.GetState(), Message: s.GetMessage(), Err: s.GetErr()})
+		if extension.CauseOf(s) != s.GetCause() || ofText.MainKind() != s.GetCause().MainKind() {
+			r.violation("task %s has the status %v, and its text means %v", t.GetId(), s, ofText)
+		}
+	}
+}
+
 // onCommit is called for each transaction.
 func (r *invariants) onCommit(c *store.Commit) {
 	r.transcript.commit(c)
 	view := r.truth()
 	r.storage.onCommit(view, c)
+	r.checkCauses(c)
 	var broken []string
 	r.mu.Lock()
 	r.order.noteReady(cmp.Or(r.before, view))

@@ -120,7 +120,7 @@ func (w *simulatedSwarm) hasTrueReason(view *store.View, t *swarmv1.Task) bool {
 	}
 	all := func(*swarmv1.Task) bool { return true } // in a settled swarm, each node has reported
 	waitsFor, _ := startorder.TaskReason(view, view.Services.Get(t.GetServiceId()), t, time.Now(), all)
-	return waitsFor != ""
+	return waitsFor.Text != ""
 }
 
 func nodeNamed(view *store.View, hostname string) *swarmv1.Node {

@@ -9,20 +9,20 @@ import (
 )
 
 // nodeReason returns why a task of the current version of a global service has to wait for a global job on its own
-// node, or "". Such a job prepares each node, also one that joins or returns after the others have that version.
-func nodeReason(view *store.View, s *swarmv1.Service, t *swarmv1.Task) string {
+// node, or no wait. Such a job prepares each node, also one that joins or returns after the others have that version.
+func nodeReason(view *store.View, s *swarmv1.Service, t *swarmv1.Task) extension.Wait {
 	if !tasks.IsGlobal(s) || tasks.RolledBack(s) || hasRunOnNode(view, s, t) {
-		return ""
+		return extension.Wait{}
 	}
 	node := view.Nodes.Get(t.GetNodeId())
 	for _, name := range namesOf(s) {
 		job := find(view, s, name)
 		runsAtOnce := job.GetSpec().GetGlobalJob() != nil && skeplabel.ScheduleOf(job.GetSpec()) == nil
 		if runsAtOnce && tasks.NodeSuits(node, job) && !isCompleteOn(view, job, node.GetId()) {
-			return extension.WaitsForMessage("job " + job.GetSpec().GetAnnotations().GetName() + " to complete on this node")
+			return extension.ServiceWait("job %s to complete on this node", job.GetSpec().GetAnnotations().GetName())
 		}
 	}
-	return ""
+	return extension.Wait{}
 }
 
 // hasRunOnNode reports whether t replaces a task of the current version of s on its node.

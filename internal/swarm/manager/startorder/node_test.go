@@ -53,7 +53,7 @@ func TestTaskReason_aGlobalServiceWaitsForTheJobOnItsOwnNode(t *testing.T) {
 			on("a", "", ofRun(1, task("job-a", "prepare", swarmv1.TaskState_COMPLETE, ""))),
 			on("a", "v2", task("agent-a", "agent", swarmv1.TaskState_RUNNING, "")))...)
 		confirmed := func(*swarmv1.Task) bool { return true }
-		if got, _ := startorder.TaskReason(v, agent, next, second(0), confirmed); got != test.want {
+		if got, _ := startorder.TaskReason(v, agent, next, second(0), confirmed); got.Text != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}

@@ -34,9 +34,9 @@ func NewDeployment(s *swarmv1.Service, id string, now time.Time) *swarmv1.Deploy
 
 // AwaitedDeployment returns why the tasks of a new version have to wait for the rest of their stack, and until
 // when at the latest. The reason is empty if they need not.
-func AwaitedDeployment(view *store.View, s *swarmv1.Service, now time.Time) (reason string, until time.Time) {
+func AwaitedDeployment(view *store.View, s *swarmv1.Service, now time.Time) (reason extension.Wait, until time.Time) {
 	if s.GetDeployment() == nil {
-		return "", until
+		return extension.Wait{}, until
 	}
 	for _, name := range namesOf(s) {
 		before := find(view, s, name)
@@ -45,11 +45,11 @@ func AwaitedDeployment(view *store.View, s *swarmv1.Service, now time.Time) (rea
 		}
 		if until = deploymentEnd(view, s, now); now.Before(until) && isNewVersion(view, s) {
 			fullName := before.GetSpec().GetAnnotations().GetName()
-			return extension.WaitsForMessage("the rest of the stack, which may change service " + fullName), until
+			return extension.ServiceWait("the rest of the stack, which may change service %s", fullName), until
 		}
 		break
 	}
-	return "", time.Time{}
+	return extension.Wait{}, time.Time{}
 }
 
 // HoldsBack reports whether the new version of a service has to wait, and its previous version has run. That one
@@ -59,7 +59,7 @@ func HoldsBack(view *store.View, s *swarmv1.Service, now time.Time) bool {
 		return false
 	}
 	reason, _ := AwaitedDeployment(view, s, now)
-	return reason != "" || reasonOf(view, s, true) != ""
+	return reason.Text != "" || reasonOf(view, s, true).Text != ""
 }
 
 // previousVersion returns s as it was before its latest update. Without such an update, its spec is nil.

@@ -49,10 +49,10 @@ func TestAwaitedDeployment(t *testing.T) {
 		web := deployed("web", "db", test.image, test.deployment, 0)
 		v := view(t, append(test.others, web, runningWith("web", "v1"))...)
 		reason, until := startorder.AwaitedDeployment(v, web, second(1))
-		if waits := test.until > 0; (reason != "") != waits || waits && !until.Equal(second(test.until)) {
+		if waits := test.until > 0; (reason.Text != "") != waits || waits && !until.Equal(second(test.until)) {
 			t.Errorf("%s: got %q until %s, want a wait until second %d", name, reason, until, test.until)
 		}
-		if reason, _ := startorder.AwaitedDeployment(v, web, second(61)); reason != "" {
+		if reason, _ := startorder.AwaitedDeployment(v, web, second(61)); reason.Text != "" {
 			t.Errorf("%s: still %s", name, reason)
 		}
 	}
@@ -74,7 +74,7 @@ func TestReason_letsOnlyANewVersionWaitForTheNewVersionOfAnother(t *testing.T) {
 		db, web := deployed("db", "", "v2", "second", 0), deployed("web", "db", "v2", "second", 0)
 		db.UpdateStatus = &swarmv1.UpdateStatus{State: test.dbState, StartedAt: timestamppb.New(second(5))}
 		web.UpdateStatus = &swarmv1.UpdateStatus{State: test.webState}
-		got := startorder.Reason(view(t, db, web, runningWith("db", test.dbRuns), runningWith("web", test.webRuns)), web)
+		got := startorder.Reason(view(t, db, web, runningWith("db", test.dbRuns), runningWith("web", test.webRuns)), web).Text
 		if (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
@@ -99,7 +99,7 @@ func TestTaskReason_letsThePreviousVersionRunWhileTheNewOneWaitsForItsJob(t *tes
 		web.PreviousSpec = deployed("web", "migrate", "v1", "", -200).GetSpec()
 		v := view(t, append(test.tasks, web, job("migrate", 1))...)
 		for image, want := range map[string]bool{"v1": test.oldWaits, "v2": test.newWaits} {
-			if reason, _ := startorder.TaskReason(v, web, waiting(image), second(0), all); (reason != "") != want {
+			if reason, _ := startorder.TaskReason(v, web, waiting(image), second(0), all); (reason.Text != "") != want {
 				t.Errorf("%s: a task of %s has the reason %q", name, image, reason)
 			}
 		}

@@ -40,16 +40,16 @@ type Confirmed func(*swarmv1.Task) bool
 // recheckUnconfirmed is the polling interval for Confirmed, which changes without an event in the store.
 const recheckUnconfirmed = 250 * time.Millisecond
 
-// TaskReason returns why a task of s has to wait, or "" if it may start. If recheck is set, the reason may end then
+// TaskReason returns why a task of s has to wait, or no wait if it may start. If recheck is set, the reason may end then
 // without a change of the store.
 func TaskReason(
 	view *store.View, s *swarmv1.Service, t *swarmv1.Task, now time.Time, confirmed Confirmed,
-) (reason string, recheck time.Time) {
+) (reason extension.Wait, recheck time.Time) {
 	if s == nil && skeplabel.AfterOf(t.GetServiceAnnotations()) != nil { // it must not start before it is discarded
-		return "its service has been removed", recheck
+		return extension.Wait{Text: "its service has been removed", Cause: &swarmv1.Cause{Kind: swarmv1.Cause_OTHER}}, recheck
 	}
 	if namesOf(s) == nil {
-		return "", recheck
+		return extension.Wait{}, recheck
 	}
 	isCurrent, version := tasks.UpToDate(s, t), s
 	if earlier := versionOf(s, t); !isCurrent && hasRun(view, earlier) {
@@ -58,17 +58,17 @@ func TaskReason(
 		reason, recheck = AwaitedDeployment(view, s, now)
 		reason = cmp.Or(reason, reasonOf(view, s, !isCurrent || isNewVersion(view, s)))
 	}
-	if reason == "" && isCurrent {
+	if reason.Text == "" && isCurrent {
 		reason = nodeReason(view, s, t)
 	}
-	if reason != "" {
+	if reason.Text != "" {
 		return reason, recheck
 	}
 	if before := firstUnconfirmed(view, version, confirmed); before != nil {
 		name := before.GetSpec().GetAnnotations().GetName()
-		return extension.WaitsForMessage("service " + name + ", until its node has reported"), now.Add(recheckUnconfirmed)
+		return extension.ServiceWait("service %s, until its node has reported", name), now.Add(recheckUnconfirmed)
 	}
-	return "", time.Time{}
+	return extension.Wait{}, time.Time{}
 }
 
 // firstUnconfirmed returns a service that s waits for and that has no confirmed ready task, or nil.
@@ -82,14 +82,14 @@ func firstUnconfirmed(view *store.View, s *swarmv1.Service, confirmed Confirmed)
 	return nil
 }
 
-// Reason returns why the tasks of a service's current version have to wait for another service, or "".
-func Reason(view *store.View, s *swarmv1.Service) string {
+// Reason returns why the tasks of a service's current version have to wait for another service, or no wait.
+func Reason(view *store.View, s *swarmv1.Service) extension.Wait {
 	return reasonOf(view, s, namesOf(s) != nil && isNewVersion(view, s))
 }
 
 // reasonOf is Reason for a version that is new, or one that has run before. The latter only replaces tasks, so it
 // takes any version of another service, and waits neither for another run of a job nor for a service that was removed.
-func reasonOf(view *store.View, s *swarmv1.Service, isNew bool) string {
+func reasonOf(view *store.View, s *swarmv1.Service, isNew bool) extension.Wait {
 	isReplacement := !isNew && !tasks.IsJob(s)
 	for _, name := range namesOf(s) {
 		before := find(view, s, name)
@@ -97,24 +97,24 @@ func reasonOf(view *store.View, s *swarmv1.Service, isNew bool) string {
 		switch {
 		case isReplacement && (before == nil || tasks.IsJob(before)):
 		case before == nil:
-			return extension.WaitsForMessage("service " + name + ", which does not exist")
+			return extension.ServiceWait("service %s, which does not exist", name)
 		case tasks.IsJob(before):
 			if tasks.JobFailed(before, view.Tasks.ByService(before.GetId())) {
-				return extension.WaitsForMessage("job " + fullName + " to complete, but its last run has failed")
+				return extension.ServiceWait("job %s to complete, but its last run has failed", fullName)
 			}
 			if !isComplete(view, before) {
-				return extension.WaitsForMessage("job " + fullName + " to complete")
+				return extension.ServiceWait("job %s to complete", fullName)
 			}
 		case !hasReadyTask(view, before, anyVersion):
-			return extension.WaitsForMessage("service " + fullName + ", which has no healthy task")
+			return extension.ServiceWait("service %s, which has no healthy task", fullName)
 		case isNew && wasRolledBack(before, s):
-			return extension.WaitsForMessage("the new version of service " + fullName + ", which was rolled back; " +
-				"deploy the stack again, or roll this service back")
+			return extension.ServiceWait("the new version of service %s, which was rolled back; "+
+				"deploy the stack again, or roll this service back", fullName)
 		case isNew && !hasReadyTask(view, before, tasks.UpToDate):
-			return extension.WaitsForMessage("the new version of service " + fullName + ", which has no healthy task")
+			return extension.ServiceWait("the new version of service %s, which has no healthy task", fullName)
 		}
 	}
-	return ""
+	return extension.Wait{}
 }
 
 // Stranded reports whether no node can take a task, which may be nil. That includes a task that waits for a service

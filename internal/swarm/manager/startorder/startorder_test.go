@@ -85,7 +85,7 @@ func TestReason(t *testing.T) {
 		"the run before": {[]store.Object{job("db", 1), ofRun(0, task("1", "db", complete, ""))}, "waits for job db to complete"},
 		"a complete job": {[]store.Object{job("db", 2), ofRun(1, task("1", "db", complete, "")), ofRun(1, task("2", "db", complete, ""))}, ""},
 	} {
-		if got := startorder.Reason(view(t, test.there...), service("", "web", "db")); got != test.want {
+		if got := startorder.Reason(view(t, test.there...), service("", "web", "db")).Text; got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
 	}
@@ -93,12 +93,12 @@ func TestReason(t *testing.T) {
 	successor.DesiredState = swarmv1.TaskState_READY
 	extension.SetNotes(successor, extension.TaskNotes{Succeeds: "1"})
 	updating := view(t, db(), task("1", "db", running, extension.Ready.Message()), successor)
-	if got := startorder.Reason(updating, service("", "web", "db")); got == "" {
+	if got := startorder.Reason(updating, service("", "web", "db")).Text; got == "" {
 		t.Error("a task that is about to be stopped counts as healthy")
 	}
 	// The service of the same stack comes before that of the swarm.
 	v := view(t, service("", "db", ""), service("shop", "db", ""), task("1", "db", running, ""))
-	if got := startorder.Reason(v, service("shop", "web", "db")); got != "waits for service shop_db, which has no healthy task" {
+	if got := startorder.Reason(v, service("shop", "web", "db")).Text; got != "waits for service shop_db, which has no healthy task" {
 		t.Errorf("in a stack: got %q", got)
 	}
 }
@@ -136,7 +136,7 @@ func TestReason_doesNotCountATaskOnANodeThatIsDown(t *testing.T) {
 	lost := task("1", "db", swarmv1.TaskState_RUNNING, "")
 	lost.NodeId = "a"
 	node := &swarmv1.Node{Id: "a", Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_DOWN}}
-	got := startorder.Reason(view(t, service("", "db", ""), lost, node), service("", "web", "db"))
+	got := startorder.Reason(view(t, service("", "db", ""), lost, node), service("", "web", "db")).Text
 	if want := "waits for service db, which has no healthy task"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -160,7 +160,7 @@ func TestReason_needsAGlobalJobToSucceedOnEachNode(t *testing.T) {
 	} {
 		prepare := job("db", 0)
 		prepare.Spec.Mode = &swarmv1.ServiceSpec_GlobalJob{GlobalJob: &swarmv1.GlobalJob{}}
-		if got := startorder.Reason(view(t, append(c.there, prepare)...), service("", "web", "db")); got != c.want {
+		if got := startorder.Reason(view(t, append(c.there, prepare)...), service("", "web", "db")).Text; got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -169,7 +169,7 @@ func TestReason_needsAGlobalJobToSucceedOnEachNode(t *testing.T) {
 func TestTaskReason_holdsAWaitingTaskOfARemovedService(t *testing.T) {
 	waiting := task("1", "web", swarmv1.TaskState_PENDING, "")
 	waiting.ServiceAnnotations = service("", "web", "db").GetSpec().GetAnnotations()
-	if reason, _ := startorder.TaskReason(view(t), nil, waiting, second(0), nil); reason == "" {
+	if reason, _ := startorder.TaskReason(view(t), nil, waiting, second(0), nil); reason.Text == "" {
 		t.Error("the task may start")
 	}
 }
@@ -178,7 +178,7 @@ func TestTaskReason_letsAReplicaRestartAfterItsMigrationWasRemoved(t *testing.T)
 	web := service("", "web", "migrate")
 	crashed, next := task("1", "web", swarmv1.TaskState_FAILED, ""), task("2", "web", swarmv1.TaskState_NEW, "")
 	confirmed := func(*swarmv1.Task) bool { return true }
-	if got, _ := startorder.TaskReason(view(t, web, crashed, next), web, next, time.Now(), confirmed); got != "" {
+	if got, _ := startorder.TaskReason(view(t, web, crashed, next), web, next, time.Now(), confirmed); got.Text != "" {
 		t.Errorf("the replacement %s", got)
 	}
 }

@@ -92,7 +92,7 @@ func Follows(v *store.View, site *Site, t *swarmv1.Task) bool {
 		return !mayMove(m, cmp.Or(Get(v, name), site.Record))
 	}
 	switch {
-	case !site.Required, site.Unknown, site.Wait != "", home.GetStatus().GetState() != swarmv1.NodeStatus_READY:
+	case !site.Required, site.Unknown, site.Wait.Text != "", home.GetStatus().GetState() != swarmv1.NodeStatus_READY:
 		return false
 	case site.Record.SeparateCopy(nameOf(service)) != nil, localvolume.IsDirectory(site.Record.Name):
 		return false

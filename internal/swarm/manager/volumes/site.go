@@ -18,8 +18,8 @@ import (
 type Site struct {
 	// Unknown is set until the volume controller has asked the nodes for a volume. The task waits.
 	Unknown bool
-	// Wait, unless empty, is why the task cannot be placed now, as the error of its status.
-	Wait string
+	// Wait, unless zero, is why the task cannot be placed now.
+	Wait extension.Wait
 	// Node is the ID of the node with the task's data, or empty. If Required is set, no other node will do.
 	Node     string
 	Required bool
@@ -49,7 +49,7 @@ func HasSite(t *swarmv1.Task) bool {
 
 // Allows reports whether the task may be assigned to a node now.
 func (s *Site) Allows(nodeID string) bool {
-	waits := s.Unknown || s.Wait != "" || s.Apart != nil
+	waits := s.Unknown || s.Wait.Text != "" || s.Apart != nil
 	return !waits && (!s.Required || nodeID == s.Node) && s.Excludes(nodeID) == nil
 }
 
@@ -72,7 +72,7 @@ func SiteOf(v *store.View, settings localvolume.Settings, t *swarmv1.Task) Site 
 func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Service, t *swarmv1.Task) Site {
 	for _, job := range v.Services.OneOffsOf(nameOf(service)) {
 		if skeplabel.OneOffDataOf(job.GetSpec().GetAnnotations()) == skeplabel.DataExclusive {
-			return Site{Wait: extension.VolumeBusyMessage(nameOf(job) + ", a command of skep run, has ended")}
+			return Site{Wait: extension.VolumeBusyWait("", nameOf(job)+", a command of skep run, has ended")}
 		}
 	}
 	var site Site
@@ -113,7 +113,7 @@ func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Serv
 		site.Node, site.Suitable = linked.Home, linked.Suitable
 	}
 	site.Node = Successor(v, cmp.Or(site.Node, formerEngine(v, t)))
-	if site.Wait == "" && !site.Unknown {
+	if site.Wait.Text == "" && !site.Unknown {
 		site.waitForWriters(v, service, t)
 	}
 	return site
@@ -147,7 +147,7 @@ func waitForMove(r *localvolume.Record) Site {
 		return Site{Unknown: true} // keep the task's reason while the move is tried again
 	}
 	text := fmt.Sprintf("the volume %s has moved from %s to %s", r.Name, r.Node, r.Move.To)
-	return Site{Wait: extension.VolumeBusyMessage(text), Record: r}
+	return Site{Wait: extension.VolumeBusyWait(r.Name, text), Record: r}
 }
 
 // LastFailure returns why the last move of a volume failed, if it was an automatic one from its present node.
@@ -196,12 +196,12 @@ func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, s
 }
 
 func (s *Site) wait(r *localvolume.Record, format string, args ...any) {
-	s.Wait, s.Record = extension.VolumeWaitMessage(r.Name+", "+fmt.Sprintf(format, args...)), r
+	s.Wait, s.Record = extension.VolumeWait(r.Name, r.Node.ID, r.Name+", "+fmt.Sprintf(format, args...)), r
 }
 
 func (s *Site) require(v *store.View, r *localvolume.Record, home localvolume.Node) {
 	switch id := Successor(v, home.ID); {
-	case s.Wait != "":
+	case s.Wait.Text != "":
 	case !s.Required:
 		s.Node, s.Required, s.Record, s.Volumes = id, true, r, []string{r.Name}
 	case s.Node == id:
@@ -313,7 +313,7 @@ func (s *Site) waitForWriters(v *store.View, service *swarmv1.Service, t *swarmv
 		for _, m := range own {
 			if theirs, _ := MountOf(v, other, m.Name); theirs.Writes {
 				text := fmt.Sprintf("task %s has stopped writing to the volume %s", swarmv1.TaskName(other), m.Name)
-				s.Wait = extension.VolumeBusyMessage(text)
+				s.Wait = extension.VolumeBusyWait(m.Name, text)
 				return
 			}
 		}

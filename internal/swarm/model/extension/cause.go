@@ -1,251 +1,109 @@
 package extension
 
 import (
+	"encoding/json"
+	"hash/crc32"
 	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
-// Cause is why a task waits or has failed, or why a node is down.
-type Cause uint8
-
-// The causes. Those from NodesUnavailable to NoClusterVolumes are the scheduler's refusals.
-const (
-	UnknownCause Cause = iota
-
-	NodesUnavailable
-	InsufficientResources
-	MissingPlugin
-	NoRunOptions
-	NoBoundPorts
-	NoReadSocket
-	ConstraintsNotMet
-	NoClusterSocket
-	UnsupportedPlatform
-	HostPortInUse
-	MaxReplicasPerNode
-	NoClusterVolumes
-
-	NoSuitableNode // without a known refusal, as in a swarm without nodes
-	WaitsForService
-	WaitsForVolume // until its node is back, or a user decides
-	VolumeBusy     // it is being moved, or its previous writer is stopping
-	PortPublished  // by another service
-	NotHealthyYet  // see CheckFails
-
-	Exited // see ExitCode
-	OutOfMemory
-	Unhealthy
-	NoConnections // see TaskNotes.MustGetReady
-	DiskFull
-	PortAllocated // by another container
-	AddressInUse  // by another program
-	ImageMissing
-	TagUnknown
-	PullDenied
-	PullUnauthorized
-	PullRateLimited
-	PullFailed
-	BindSourceMissing
-	MountFailed
-	WrongArchitecture
-	CommandNotFound
-	CommandFailed
-	SecretMissing
-	NetworkFailed
-
-	HeartbeatFailure
-
-	NumCauses // the size of a table with an entry for each cause
-)
-
-// Reason is a group of causes. Reasons are label values of metrics, which alerts match;
-// docs/reference/metrics.md explains each.
-type Reason string
-
-const (
-	reasonNoNode    Reason = "no_node"
-	reasonResources Reason = "resources"
-	reasonWaiting   Reason = "waiting"
-	reasonVolume    Reason = "volume"
-	reasonPreparing Reason = "preparing"
-	reasonStarting  Reason = "starting"
-	reasonImage     Reason = "image"
-	reasonPort      Reason = "port"
-	reasonNetwork   Reason = "network"
-	reasonMount     Reason = "mount"
-	reasonCommand   Reason = "command"
-	reasonExit      Reason = "exit"
-	reasonMemory    Reason = "memory"
-	reasonHealth    Reason = "health"
-	reasonRejected  Reason = "rejected"
-	reasonOther     Reason = "other"
-)
-
-// refusals are worded like Docker's messages, which users know.
-var refusals = [...]string{
-	NodesUnavailable:      "not available for new tasks",
-	InsufficientResources: "insufficient resources",
-	MissingPlugin:         "missing plugin",
-	NoRunOptions:          "label skep.run not supported",
-	NoBoundPorts:          "label skep.publish not supported",
-	NoReadSocket:          "label skep.socket=read not supported",
-	ConstraintsNotMet:     "scheduling constraints not satisfied",
-	NoClusterSocket:       "no manager's socket for skep.socket=cluster",
-	UnsupportedPlatform:   "unsupported platform",
-	HostPortInUse:         "host-mode port already in use",
-	MaxReplicasPerNode:    "max replicas per node limit exceed",
-	NoClusterVolumes:      "cluster volumes not supported",
-}
-
-// failures has parts of the errors of agents, engines and registries, in lower case. The first match
-// counts: errors about ports also mention networks, and errors about mounts the container's process.
-var failures = []struct {
-	phrase string
-	cause  Cause
-	reason Reason // "" if a later match decides
-}{
-	{phraseVolumeRefused, MountFailed, reasonMount},
-	{"unhealthy container", Unhealthy, reasonHealth},
-	{phraseNoConnections, NoConnections, reasonHealth},
-	{"no space left on device", DiskFull, ""},
-	{"port is already allocated", PortAllocated, reasonPort},
-	{"address already in use", AddressInUse, reasonPort},
-	{"no such image", ImageMissing, reasonImage},
-	{"manifest unknown", TagUnknown, reasonImage},
-	{"pull access denied", PullDenied, reasonImage},
-	{"access to the resource is denied", PullDenied, reasonImage},
-	{"unauthorized", PullUnauthorized, reasonImage},
-	{"--with-registry-auth", PullUnauthorized, reasonImage}, // see LoginRefusedError
-	{"toomanyrequests", PullRateLimited, reasonImage},
-	{"pull rate limit", PullRateLimited, reasonImage},
-	{"manifest", PullFailed, reasonImage},
-	{phrasePull, PullFailed, reasonImage},
-	{"failed to resolve reference", PullFailed, reasonImage},
-	{"/v2/", PullFailed, reasonImage}, // a request to a registry
-	{"bind source path does not exist", BindSourceMissing, reasonMount},
-	{"mount config", MountFailed, reasonMount},
-	{" mounting ", MountFailed, reasonMount},
-	{"to mount ", MountFailed, reasonMount},
-	{"volume plugin", MountFailed, reasonMount},
-	{"exec format error", WrongArchitecture, reasonCommand},
-	{"executable file not found", CommandNotFound, reasonCommand},
-	{"container process", CommandFailed, reasonCommand},
-	{"unable to find user", CommandFailed, reasonCommand},
-	{"received the secret", SecretMissing, ""},
-	{"unable to get secret", SecretMissing, ""},
-	{"network", NetworkFailed, reasonNetwork},
-	{MessageHeartbeatFailure, HeartbeatFailure, ""},
-}
-
-// Refusal returns the words for one of the scheduler's refusals; see NoSuitableNodeMessage.
-func (c Cause) Refusal() string { return refusals[c] }
-
-// MentionedIn reports whether a NoSuitableNodeMessage has this refusal, first or later.
-func (c Cause) MentionedIn(message string) bool { return strings.Contains(message, c.Refusal()) }
-
-// CauseOf returns the cause that the error of a task, or the message of a node, names.
-func CauseOf(message string) Cause {
-	if cause := pendingCause(message); cause != UnknownCause {
-		return cause
+// CauseOf returns why a task waits or has failed, or nil. The caller must not change the result.
+//
+// Older releases and Docker's managers store no cause. An older leader may also change the text of a status and keep
+// the cause, as a field that it does not know. So a stored cause counts only together with the text that it was
+// stored for. In all other cases the text is classified.
+func CauseOf(s *swarmv1.TaskStatus) *swarmv1.Cause {
+	if s.GetCause() != nil && s.GetCauseChecksum() == textChecksum(s) {
+		return s.GetCause()
 	}
-	cause, _ := failureCause(message)
-	return cause
+	return classify(s.GetState(), s.GetMessage(), s.GetErr())
 }
 
-func pendingCause(message string) Cause {
-	switch {
-	case strings.HasPrefix(message, prefixCheckFails):
-		return NotHealthyYet
-	case strings.HasPrefix(message, prefixVolumeWait):
-		return WaitsForVolume
-	case strings.HasPrefix(message, prefixVolumeBusy):
-		return VolumeBusy
-	case strings.HasPrefix(message, prefixWaitsFor):
-		return WaitsForService
-	case strings.HasPrefix(message, prefixNoNode):
-		return firstRefusal(message)
-	case strings.Contains(message, phrasePublished):
-		return PortPublished
+// SetCause sets the cause of a status that has its final text. cause may be nil.
+func SetCause(s *swarmv1.TaskStatus, cause *swarmv1.Cause) {
+	s.Cause, s.CauseChecksum = cause, 0
+	if cause != nil {
+		s.CauseChecksum = textChecksum(s)
 	}
-	return UnknownCause
 }
 
-// firstRefusal returns the refusal that comes first in a message, which is that of most nodes.
-func firstRefusal(message string) Cause {
-	first, position := NoSuitableNode, len(message)
-	for cause := NodesUnavailable; cause <= NoClusterVolumes; cause++ {
-		if i := strings.Index(message, cause.Refusal()); i >= 0 && i < position {
-			first, position = cause, i
-		}
-	}
-	return first
+func textChecksum(s *swarmv1.TaskStatus) uint32 {
+	return crc32.ChecksumIEEE([]byte(s.GetMessage() + s.GetErr()))
 }
 
-// failureCause returns the cause in the error of a failed task, and its reason if it has one.
-func failureCause(message string) (Cause, Reason) {
-	if strings.HasPrefix(message, prefixExit) {
-		switch {
-		case strings.Contains(message, "unhealthy"):
-			return Unhealthy, reasonHealth
-		case strings.Contains(message, "out of memory"):
-			return OutOfMemory, reasonMemory
-		}
-		return Exited, reasonExit
+// SetReportedCause sets the cause of a status that a node reports for the stored task t.
+//
+// Nodes are not trusted. A cause in the report is discarded, and no text gives a kind that only managers find. A node
+// that repeats the stored status keeps its cause.
+func SetReportedCause(s *swarmv1.TaskStatus, t *swarmv1.Task) {
+	if stored := t.GetStatus(); s.GetState() == stored.GetState() && SameText(s, stored) {
+		SetCause(s, CauseOf(stored))
+		return
 	}
-	first, lower := UnknownCause, strings.ToLower(message)
-	for _, f := range failures {
-		if !strings.Contains(lower, f.phrase) {
-			continue
-		}
-		if first == UnknownCause {
-			first = f.cause
-		}
-		if f.reason != "" {
-			return first, f.reason
-		}
+	SetCause(s, classifyReport(s.GetState(), s.GetMessage(), s.GetErr()))
+	if s.GetCause() != nil && FailureReason(s) == reasonImage {
+		s.Cause.Subject = t.GetSpec().GetContainer().GetImage()
 	}
-	return first, ""
 }
 
-// PendingReason returns why a task that should run does not run yet.
-func PendingReason(s *swarmv1.TaskStatus) Reason {
-	switch state := s.GetState(); {
-	case state == swarmv1.TaskState_PREPARING:
-		return reasonPreparing
-	case state == swarmv1.TaskState_STARTING:
-		return reasonStarting
-	case state > swarmv1.TaskState_PENDING || s.GetErr() == "":
-		return reasonWaiting
-	}
-	switch pendingCause(s.GetErr()) {
-	case WaitsForService, VolumeBusy:
-		return reasonWaiting
-	case WaitsForVolume:
-		return reasonVolume
-	case PortPublished, HostPortInUse:
-		return reasonPort
-	case InsufficientResources:
-		return reasonResources
-	case UnknownCause: // all other errors of pending tasks are the allocator's
-		return reasonNetwork
-	}
-	return reasonNoNode
+// Task is a task in the Docker API of skep.
+type Task struct {
+	swarm.Task
+	// Cause is why the task waits or has failed, or nil.
+	Cause *swarmv1.Cause `json:",omitempty"`
 }
 
-// EndsByItself reports whether a pending task with this reason needs only time.
-func (r Reason) EndsByItself() bool {
-	return r == reasonWaiting || r == reasonPreparing || r == reasonStarting
+// UnmarshalJSON classifies the text of a task without a cause, as Docker's swarm mode and older managers send it.
+func (t *Task) UnmarshalJSON(data []byte) error {
+	type withoutMethods Task
+	err := json.Unmarshal(data, (*withoutMethods)(t))
+	if t.Cause == nil {
+		*t = Classified(t.Task)
+	}
+	return err
 }
 
-// FailureReason returns why a task has failed.
-func FailureReason(s *swarmv1.TaskStatus) Reason {
-	_, reason := failureCause(s.GetErr())
-	switch {
-	case reason != "":
-		return reason
-	case s.GetState() == swarmv1.TaskState_REJECTED:
-		return reasonRejected
-	}
-	return reasonOther
+// Classified returns a task with the cause that its text names.
+func Classified(t swarm.Task) Task {
+	state := swarmv1.TaskState_value[strings.ToUpper(string(t.Status.State))]
+	return Task{t, classify(swarmv1.TaskState(state), t.Status.Message, t.Status.Err)}
 }
+
+// Evicted reports whether the scheduler has rejected a task because it cannot stay on its node. This is
+// not a failure of the task.
+func Evicted(s *swarmv1.TaskStatus) bool {
+	return s.GetState() == swarmv1.TaskState_REJECTED && CauseOf(s).GetKind() == swarmv1.Cause_EVICTED
+}
+
+// EndedWithEngine reports whether a task has probably failed because its engine or machine went down. Like the loss
+// of a node, that says nothing about the task's program.
+func EndedWithEngine(s *swarmv1.TaskStatus) bool {
+	return s.GetState() == swarmv1.TaskState_FAILED && CauseOf(s).GetKind() == swarmv1.Cause_ENGINE_STOPPED
+}
+
+// CheckFails reports whether a task is starting, and keeps running although its health check fails.
+func CheckFails(s *swarmv1.TaskStatus) bool {
+	return s.GetState() == swarmv1.TaskState_STARTING && CauseOf(s).GetKind() == swarmv1.Cause_NOT_HEALTHY_YET
+}
+
+// Unschedulable reports whether a task is pending because it fits on no node.
+func Unschedulable(s *swarmv1.TaskStatus) bool { return isPending(s, swarmv1.Cause_NO_SUITABLE_NODE) }
+
+// LacksVolume reports whether a task is pending because it cannot get to the data of a volume.
+func LacksVolume(s *swarmv1.TaskStatus) bool { return isPending(s, swarmv1.Cause_WAITS_FOR_VOLUME) }
+
+// Stranded reports whether a task is pending because no node can take it, or none that has its data.
+func Stranded(s *swarmv1.TaskStatus) bool { return Unschedulable(s) || LacksVolume(s) }
+
+// WaitsForOthers reports whether a task is pending because of its start order.
+func WaitsForOthers(s *swarmv1.TaskStatus) bool { return isPending(s, swarmv1.Cause_WAITS_FOR_SERVICE) }
+
+func isPending(s *swarmv1.TaskStatus, kind swarmv1.Cause_Kind) bool {
+	return s.GetState() == swarmv1.TaskState_PENDING && CauseOf(s).GetKind() == kind
+}
+
+// MissedHeartbeats reports whether a node is down because the managers have not heard from it.
+func MissedHeartbeats(s swarm.NodeStatus) bool { return s.Message == MessageHeartbeatFailure }

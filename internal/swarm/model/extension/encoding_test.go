@@ -3,7 +3,6 @@ package extension_test
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -83,38 +82,4 @@ func TestStock_needsPluginsWithoutSkep(t *testing.T) {
 	if want := []bool{true, false, false}; !slices.Equal(got, want) {
 		t.Errorf("an engine, skep and a new node: got %v, want %v", got, want)
 	}
-}
-
-func TestMessages_keepTheirWordsAndCauses(t *testing.T) {
-	const refusals = "max replicas per node limit exceed on 2 nodes; insufficient resources on 1 node"
-	for _, c := range []struct {
-		got, want string
-		cause     extension.Cause
-	}{
-		{extension.NoSuitableNodeMessage(""), "no suitable node", extension.NoSuitableNode},
-		{extension.NoSuitableNodeMessage(refusals), "no suitable node (" + refusals + ")", extension.MaxReplicasPerNode},
-		{extension.WaitsForMessage("job network to complete"), "waits for job network to complete", extension.WaitsForService},
-		{extension.PortPublishedError("80/tcp", "web").Error(), "port 80/tcp is published by service web", extension.PortPublished},
-		{extension.PullStalledError("app", time.Minute).Error(), "pulling the image app made no progress for 1m0s", extension.PullFailed},
-		{extension.ExitMessage(3, ""), "task: non-zero exit (3)", extension.Exited},
-		{extension.ExitMessage(137, "out of memory"), "task: non-zero exit (137): out of memory", extension.OutOfMemory},
-		{extension.MessageUnhealthy, "dockerexec: unhealthy container", extension.Unhealthy},
-		{extension.MessageHeartbeatFailure, "heartbeat failure", extension.HeartbeatFailure},
-		{extension.MessageEvicted, "assigned node no longer meets constraints", extension.UnknownCause},
-		{extension.ContentMessage("config", "site"), "config site has changed", extension.UnknownCause},
-	} {
-		if cause := extension.CauseOf(c.want); c.got != c.want || cause != c.cause {
-			t.Errorf("got %q with cause %d, want %q with cause %d", c.got, cause, c.want, c.cause)
-		}
-	}
-}
-
-func FuzzExitCode(f *testing.F) {
-	f.Add(137, "out of memory")
-	f.Add(-1, "")
-	f.Fuzz(func(t *testing.T, code int, detail string) {
-		if got, ok := extension.ExitCode(extension.ExitMessage(code, detail)); !ok || got != code {
-			t.Errorf("got %d, %t; want %d", got, ok, code)
-		}
-	})
 }

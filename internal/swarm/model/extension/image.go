@@ -3,7 +3,6 @@ package extension
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
@@ -73,9 +72,6 @@ func LocalImageNotice(why string) string { return prefixImageNotice + "the regis
 func OwnImageNotice() string {
 	return prefixImageNotice + "the service's, which has no variant for this node's platform"
 }
-
-// IsImageNotice reports whether the error of a task is a notice that begins with one about its image.
-func IsImageNotice(message string) bool { return strings.HasPrefix(message, prefixImageNotice) }
 
 // LoginRefusedError adds the remedy to the error of a registry that has refused a login.
 func LoginRefusedError(err error, service string) error {

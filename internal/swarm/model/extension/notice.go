@@ -43,14 +43,14 @@ func JoinNotices(notices ...string) string {
 	return strings.Join(slices.DeleteFunc(notices, func(n string) bool { return n == "" }), noticeSeparator)
 }
 
-// IsNotice reports whether the error of a task is only a notice.
-func IsNotice(message string) bool {
-	return IsImageNotice(message) || strings.HasPrefix(message, prefixDataNotice)
+// isNotice reports whether the error of a task is only a notice.
+func isNotice(message string) bool {
+	return strings.HasPrefix(message, prefixImageNotice) || strings.HasPrefix(message, prefixDataNotice)
 }
 
 // NoticeOf returns the notice that a task's status has, or "".
 func NoticeOf(s *swarmv1.TaskStatus) string {
-	if IsNotice(s.GetErr()) {
+	if isNotice(s.GetErr()) {
 		return s.GetErr()
 	}
 	return ""

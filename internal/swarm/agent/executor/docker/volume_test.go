@@ -47,7 +47,7 @@ func TestPrepare_failsIfAVolumeWithDataIsGone(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "skep volume give-up data") {
 		t.Fatalf("got the error %v", err)
 	}
-	if extension.CauseOf(err.Error()) != extension.MountFailed || engine.mountedVolume(t) != "" {
+	if extension.CauseOf(&swarmv1.TaskStatus{Err: err.Error()}).GetKind() != swarmv1.Cause_MOUNT_FAILED || engine.mountedVolume(t) != "" {
 		t.Errorf("the error %q has another cause, or a container was created", err)
 	}
 	engine.AddVolume(enginetest.Volume{Name: "data"})

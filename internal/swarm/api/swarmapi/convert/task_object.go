@@ -7,16 +7,18 @@ import (
 	api "github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
-func Task(t *swarmv1.Task) api.Task {
+// Task converts a task, with the cause of its status.
+func Task(t *swarmv1.Task) extension.Task {
 	out := TaskWithoutShared(t)
 	out.Spec, out.NetworksAttachments = TaskSpec(t.GetSpec()), convertAll(t.GetNetworks(), attachmentOf)
 	return out
 }
 
 // TaskWithoutShared converts a task without the fields that it shares with others.
-func TaskWithoutShared(t *swarmv1.Task) api.Task {
+func TaskWithoutShared(t *swarmv1.Task) extension.Task {
 	out := api.Task{
 		ID: t.GetId(), Meta: metaOf(t.GetMeta()), Annotations: annotationsOf(t.GetAnnotations()),
 		ServiceID: t.GetServiceId(), Slot: int(t.GetSlot()), NodeID: t.GetNodeId(),
@@ -29,7 +31,7 @@ func TaskWithoutShared(t *swarmv1.Task) api.Task {
 	for _, v := range t.GetVolumes() {
 		out.Volumes = append(out.Volumes, api.VolumeAttachment{ID: v.GetId(), Source: v.GetSource(), Target: v.GetTarget()})
 	}
-	return out
+	return extension.Task{Task: out, Cause: extension.CauseOf(t.GetStatus())}
 }
 
 func taskStatusOf(s *swarmv1.TaskStatus) api.TaskStatus {

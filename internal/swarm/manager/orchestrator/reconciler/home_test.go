@@ -17,7 +17,7 @@ func withVolume(s *swarmv1.ServiceSpec, source string) *swarmv1.ServiceSpec {
 
 // waitForHome makes the matching tasks wait for their volume.
 func (w *swarm) waitForHome(matches func(*swarmv1.Task) bool) {
-	w.unschedulable, w.pendingReason = matches, extension.VolumeWaitMessage("data")
+	w.unschedulable, w.pendingReason = matches, extension.VolumeWait("data", "", "data").Text
 }
 
 func TestStartFirst_endsIfTheHomeHasRoomForOnlyOneTask(t *testing.T) {

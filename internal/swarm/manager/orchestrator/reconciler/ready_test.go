@@ -393,7 +393,7 @@ func TestDrain_waitsForTheRoomOfAStoppingTaskWhileTheUpdateIsPaused(t *testing.T
 	stopping.NodeId, stopping.DesiredState = "b", stateShutdown
 	w.changeNode("a", drain)
 	w.pass(time.Second)
-	unschedulable(w, w.of(1), extension.NoSuitableNodeMessage(""))
+	unschedulable(w, w.of(1), extension.NoNodeWait("", "").Text)
 	if w.pass(time.Second); w.stopped(old) {
 		t.Fatalf("the task that answers stops although its replacement may still get room:\n%s", w)
 	}

@@ -225,10 +225,10 @@ func TestDrain_startsTheNextTaskFirstIfUpdatesDo(t *testing.T) {
 		{"it is ready", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) { w.report(w.of(1), stateRunning) }, true},
 		{"it fails", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) { w.report(w.of(1), stateFailed) }, false},
 		{"it waits for another service", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) {
-			w.report(w.of(1), swarmv1.TaskState_PENDING).Status.Err = extension.WaitsForMessage("job migrate to complete")
+			w.report(w.of(1), swarmv1.TaskState_PENDING).Status.Err = extension.ServiceWait("job %s to complete", "migrate").Text
 		}, false},
 		{"it finds no node", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) {
-			unschedulable(w, w.of(1), extension.NoSuitableNodeMessage(""))
+			unschedulable(w, w.of(1), extension.NoNodeWait("", "").Text)
 		}, true},
 		{"the node fails", swarmv1.UpdateConfig_START_FIRST, func(w *swarm) { w.changeNode("a", down) }, true},
 		{"updates stop the old task first", swarmv1.UpdateConfig_STOP_FIRST, func(w *swarm) { w.advance(w.of(1)) }, true},
@@ -354,7 +354,7 @@ func TestUpdate_makesRoomOnlyIfNoStoppingTaskWill(t *testing.T) {
 	w.advance(w.of(1))
 	w.settle()
 	w.blocked = true
-	unschedulable(w, w.of(2), extension.NoSuitableNodeMessage(""))
+	unschedulable(w, w.of(2), extension.NoNodeWait("", "").Text)
 	w.pass(10 * time.Second)
 	w.expect("1 a SHUTDOWN/RUNNING", "1 a RUNNING/RUNNING", "2 a RUNNING/RUNNING", "2 - RUNNING/PENDING")
 
@@ -381,7 +381,7 @@ func TestUpdate_givesTheNewTaskTheAddressOfTheOldOneInAFullNetwork(t *testing.T)
 	w.updateSpec(newImage)
 	for range 2 { // the first task, and the successor
 		w.settle()
-		unschedulable(w, w.of(1), extension.NetworkFullMessage("small", "10.0.0.0/30"))
+		unschedulable(w, w.of(1), extension.NetworkFullError("small", "10.0.0.0/30").Error())
 	}
 	if w.settle(); !w.stopped(old) {
 		t.Errorf("the update waits for ever:\n%s", w)

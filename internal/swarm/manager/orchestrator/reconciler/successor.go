@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"slices"
+	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -61,11 +62,13 @@ func (p *planner) handOver(slot *taskSlot) {
 // needsAddressOf reports whether next cannot be prepared because a network is full in which old has an address,
 // or because old has the fixed address of next.
 func needsAddressOf(next, old *swarmv1.Task) bool {
-	full := extension.FullNetwork(next.GetStatus())
-	isAwaited := func(address string) bool { return extension.WaitsForAddress(next.GetStatus(), address) }
+	cause := extension.CauseOf(next.GetStatus())
+	isAwaited := func(address string) bool { return strings.HasPrefix(address, cause.GetSubject()+"/") }
 	return slices.ContainsFunc(old.GetNetworks(), func(a *swarmv1.NetworkAttachment) bool {
-		isFull := full != "" && a.GetNetwork().GetSpec().GetAnnotations().GetName() == full
-		return isFull || slices.ContainsFunc(a.GetAddresses(), isAwaited)
+		if cause.GetKind() == swarmv1.Cause_NETWORK_FULL {
+			return a.GetNetwork().GetSpec().GetAnnotations().GetName() == cause.GetSubject()
+		}
+		return cause.GetKind() == swarmv1.Cause_ADDRESS_TAKEN && slices.ContainsFunc(a.GetAddresses(), isAwaited)
 	})
 }
 

@@ -139,7 +139,7 @@ func TestSuccessor_withoutAnAddressGetsThatOfItsPredecessor(t *testing.T) {
 		old.Networks = []*swarmv1.NetworkAttachment{{Network: back}}
 		w.updateSpec(newImage)
 		w.settle()
-		w.report(w.of(1), swarmv1.TaskState_PENDING).Status.Err = extension.NetworkFullMessage(full, "10.0.0.0/29")
+		w.report(w.of(1), swarmv1.TaskState_PENDING).Status.Err = extension.NetworkFullError(full, "10.0.0.0/29").Error()
 		if w.settle(); w.stopped(old) != stops {
 			t.Errorf("%s is full, and the old task was stopped: %v, want %v", full, !stops, stops)
 		}

@@ -247,7 +247,7 @@ func (w *swarm) work() {
 func (w *swarm) advance(t *swarmv1.Task) bool {
 	state := t.GetStatus().GetState()
 	if state < stateAssigned && w.unschedulable != nil && w.unschedulable(t) {
-		w.report(t, swarmv1.TaskState_PENDING).Status.Err = cmp.Or(w.pendingReason, extension.NoSuitableNodeMessage(""))
+		w.report(t, swarmv1.TaskState_PENDING).Status.Err = cmp.Or(w.pendingReason, extension.NoNodeWait("", "").Text)
 		return state == stateNew
 	}
 	if state < stateAssigned && t.GetNodeId() == "" && t.GetDesiredState() <= stateComplete {

@@ -95,7 +95,7 @@ func TestUpdate_waitsForAReplicaThatWaitsForItsVolume(t *testing.T) {
 	w.changeNode("a", down)
 	w.updateSpec(newImage)
 	w.settle()
-	w.report(w.of(1), swarmv1.TaskState_PENDING).Status.Err = extension.VolumeWaitMessage("data")
+	w.report(w.of(1), swarmv1.TaskState_PENDING).Status.Err = extension.VolumeWait("data", "", "data").Text
 	if w.pass(time.Hour); w.of(2) != second {
 		t.Errorf("the update has gone on:\n%s", w)
 	}

@@ -37,7 +37,7 @@ func TestReplica_waitsForItsNodeAndThenForItsOldTask(t *testing.T) {
 		s.database("n2")
 		s.setUp("n2", false)
 		s.wantWaiting("db", "waits for the volume data on n2, which is down", "skep volume give-up data")
-		if cause := extension.CauseOf(s.wanted("db")[0].GetStatus().GetErr()); cause != extension.WaitsForVolume {
+		if cause := extension.CauseOf(s.wanted("db")[0].GetStatus()).GetKind(); cause != swarmv1.Cause_WAITS_FOR_VOLUME {
 			s.Errorf("the cause is %v", cause)
 		}
 		s.resign()
