@@ -7,6 +7,7 @@
 package skepclient
 
 import (
+	"cmp"
 	"net/http"
 	"time"
 
@@ -21,10 +22,12 @@ const idleTimeout = 30 * time.Second
 // Client is Docker's client with the methods of skep's routes. It is safe for concurrent use.
 type Client struct {
 	*client.Client
-	name string
+	// Streams is Docker's client on connections with heartbeats. It is for the streams of Docker's own API.
+	Streams *client.Client
+	name    string
 	// Reads share connections. Any other request gets a new connection, because it could not be repeated if the server
 	// had just closed an idle one.
-	shared, single *http.Transport
+	shared, single, lasting *http.Transport
 }
 
 // Connect returns a client of an endpoint. The first request opens a connection.
@@ -43,6 +46,9 @@ func New(docker *client.Client) *Client {
 	c := &Client{Client: docker, name: docker.DaemonHost()}
 	c.shared = &http.Transport{DialContext: c.dial, IdleConnTimeout: idleTimeout}
 	c.single = &http.Transport{DialContext: c.dial, DisableKeepAlives: true}
+	c.lasting = &http.Transport{DialContext: c.dialPatient, DisableKeepAlives: true}
+	streams := &http.Client{Transport: &http.Transport{DialContext: c.dialStream, IdleConnTimeout: idleTimeout}}
+	c.Streams, _ = client.New(client.WithHost(docker.DaemonHost()), client.WithHTTPClient(streams)) // docker has checked the host
 	return c
 }
 
@@ -52,5 +58,5 @@ func (c *Client) String() string { return c.name }
 // Close closes the idle connections. The client can still be used.
 func (c *Client) Close() error {
 	c.shared.CloseIdleConnections()
-	return c.Client.Close()
+	return cmp.Or(c.Streams.Close(), c.Client.Close())
 }

@@ -5,12 +5,21 @@ import (
 	"net"
 	"time"
 
+	"github.com/skep/skep/internal/docker/heartbeat"
 	"github.com/skep/skep/internal/lib/backoff"
 )
 
 // dial connects like Docker's client, whatever the host in the address of a request.
-func (c *Client) dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	conn, err := c.Dialer()(ctx)
+func (c *Client) dial(ctx context.Context, _, _ string) (net.Conn, error) { return c.Dialer()(ctx) }
+
+// dialStream is like dial, and adds heartbeats if the server has them.
+func (c *Client) dialStream(ctx context.Context, _, _ string) (net.Conn, error) {
+	return heartbeat.Dial(ctx, c.Dialer())
+}
+
+// dialPatient is like dialStream, for a request that may be an upload.
+func (c *Client) dialPatient(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := c.dialStream(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}

@@ -11,9 +11,9 @@ import (
 	"net/http/httptrace"
 )
 
-// open sends a request that may take any time, on a connection of its own. All streams begin here.
+// open sends a request that may take any time, on a connection of its own with heartbeats. All streams begin here.
 func (c *Client) open(ctx context.Context, r request) (response, error) {
-	return c.send(ctx, c.single, r)
+	return c.send(ctx, c.lasting, r)
 }
 
 // upgrade opens a stream of bytes in both directions, which outlives ctx. The caller writes to conn and closes it, but

@@ -288,7 +288,7 @@ func (r runner) testRestarts(t *testing.T) {
 	p = r.begin(t, "db", "tick")
 	r.n1.daemon.Signal(t, syscall.SIGKILL)
 	<-r.n1.daemon.Done()
-	p.expect(t, 125, "was lost")
+	p.expect(t, 125, "on n2: the connection to the command was lost")
 	r.n1.start(t)
 	r.awaitGone(t)
 }

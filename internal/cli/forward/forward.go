@@ -2,11 +2,13 @@
 package forward
 
 import (
-	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
+	"os"
 	"slices"
 	"time"
 
@@ -38,8 +40,8 @@ type Target struct {
 // Check returns an error if the service has no ready task, or the user may not connect to it. It opens no connection
 // to the port.
 func (t Target) Check(ctx context.Context) error {
-	return t.tryTasks(ctx, func(ctx context.Context, container string) error {
-		return t.API.CheckForward(ctx, container, t.Port)
+	return t.tryTasks(ctx, func(ctx context.Context, task extension.Task) error {
+		return t.API.CheckForward(ctx, task.Status.ContainerStatus.ContainerID, t.Port)
 	})
 }
 
@@ -63,16 +65,7 @@ func (t Target) Serve(ctx context.Context, listener net.Listener, report func(er
 		}
 		connections.Go(func() error {
 			defer local.Close()
-			var remote net.Conn
-			var received *bufio.Reader
-			err := t.tryTasks(ctx, func(ctx context.Context, container string) (err error) {
-				remote, received, err = t.API.Forward(ctx, container, t.Port)
-				return err
-			})
-			if err == nil {
-				defer remote.Close()
-				rawstream.Splice(ctx, local, local, remote, received)
-			} else if ctx.Err() == nil {
+			if err := t.forward(ctx, local); err != nil && ctx.Err() == nil {
 				report(err)
 			}
 			return nil
@@ -80,8 +73,50 @@ func (t Target) Serve(ctx context.Context, listener net.Listener, report func(er
 	}
 }
 
-// tryTasks calls try with the container of each ready task in turn, until it succeeds.
-func (t Target) tryTasks(ctx context.Context, try func(ctx context.Context, container string) error) error {
+// forward joins a local connection to a task. If the way to the task breaks, it resets the local connection, so that its
+// program does not take a part of the data for the whole.
+func (t Target) forward(ctx context.Context, local net.Conn) error {
+	var remote net.Conn
+	var name string
+	output := &taskOutput{local: local}
+	err := t.tryTasks(ctx, func(ctx context.Context, task extension.Task) (err error) {
+		name = t.Service + "." + task.NodeID
+		if task.Slot > 0 {
+			name = fmt.Sprintf("%s.%d", t.Service, task.Slot)
+		}
+		remote, output.received, err = t.API.Forward(ctx, task.Status.ContainerStatus.ContainerID, t.Port)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	defer remote.Close()
+	rawstream.Splice(ctx, local, local, remote, output)
+	if output.broken != nil {
+		return fmt.Errorf("a connection to task %s has broken off: %w", name, output.broken)
+	}
+	return nil
+}
+
+// taskOutput reads what a task sends. It resets the local connection at an error, before Splice can close it cleanly.
+type taskOutput struct {
+	received io.Reader
+	local    net.Conn
+	broken   error
+}
+
+func (o *taskOutput) Read(p []byte) (int, error) {
+	n, err := o.received.Read(p)
+	isEnd := errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrClosed)
+	if local, isTCP := o.local.(*net.TCPConn); isTCP && err != nil && !isEnd {
+		o.broken = err
+		_, _ = local.SetLinger(0), local.Close() // they fail only if it is closed already
+	}
+	return n, err
+}
+
+// tryTasks calls try with each ready task in turn, until it succeeds.
+func (t Target) tryTasks(ctx context.Context, try func(context.Context, extension.Task) error) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	tasks, err := t.API.Tasks(ctx, client.Filters{}.Add("service", t.Service).Add("desired-state", "running"))
@@ -90,7 +125,7 @@ func (t Target) tryTasks(ctx context.Context, try func(ctx context.Context, cont
 	}
 	var first error
 	for _, task := range candidates(tasks) {
-		err := try(ctx, task.Status.ContainerStatus.ContainerID)
+		err := try(ctx, task)
 		switch {
 		case err == nil:
 			return nil

@@ -2,6 +2,7 @@
 package runclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -85,7 +86,10 @@ func (c *Client) follow(ctx context.Context, events <-chan oneoff.Event, tty boo
 	if err := c.Docker.StartOneOff(ctx, event.Name); err != nil {
 		return 0, err
 	}
-	return c.awaitEnd(ctx, events, s)
+	if code, err = c.awaitEnd(ctx, events, s); err != nil {
+		err = fmt.Errorf("task %s on %s: %w", event.Name, cmp.Or(event.Node, "its node"), err) // older managers name none
+	}
+	return code, err
 }
 
 // awaitContainer returns the first event that is not about a wait, and prints why it waits.

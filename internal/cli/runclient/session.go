@@ -50,7 +50,7 @@ func fd(stream any) int {
 
 // attach connects the client's streams to the container of a task. The session outlives ctx.
 func (c *Client) attach(ctx context.Context, taskID string, tty bool) (*session, error) {
-	stream, err := c.Docker.ContainerAttach(ctx, taskID, client.ContainerAttachOptions{
+	stream, err := c.Docker.Streams.ContainerAttach(ctx, taskID, client.ContainerAttachOptions{
 		Stream: true, Stdin: true, Stdout: true, Stderr: true, DetachKeys: noDetachKeys,
 	})
 	if err != nil {
@@ -66,8 +66,8 @@ func (c *Client) attach(ctx context.Context, taskID string, tty bool) (*session,
 		restore = func() { _ = term.Restore(fd(c.In), state) } // fails if the terminal is gone
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	// A raw stream that breaks looks like one that ends. This request takes the same way, and fails then.
-	wait := c.Docker.ContainerWait(ctx, taskID, client.ContainerWaitOptions{Condition: container.WaitConditionRemoved})
+	// A raw stream that breaks behind the manager can look like one that ends. This request takes the same way, and fails then.
+	wait := c.Docker.Streams.ContainerWait(ctx, taskID, client.ContainerWaitOptions{Condition: container.WaitConditionRemoved})
 	s := &session{output: make(chan error, 1), read: &meteredReader{Reader: stream.Reader}, lost: wait.Error}
 	s.close = func() { cancel(); stream.Close(); restore() }
 	go func() {

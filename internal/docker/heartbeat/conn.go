@@ -146,7 +146,7 @@ func (c *Conn) abort(reason error) {
 
 func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if err == io.EOF && !c.complete.Load() {
+	if err == io.ErrClosedPipe || err == io.EOF && !c.complete.Load() {
 		err = context.Cause(c.open)
 	}
 	return n, err

@@ -37,7 +37,7 @@ func (s *session) subscribe(ctx context.Context, api identity) client.EventsResu
 			since = fmt.Sprint(time.Now().Add(-pastEventsAge).Unix())
 		}
 	})
-	return s.api.Events(ctx, client.EventsListOptions{Since: since})
+	return s.api.Streams.Events(ctx, client.EventsListOptions{Since: since})
 }
 
 // followEvents stores events, and marks the objects that they name as stale.
