@@ -64,7 +64,7 @@ func newSession(t *testing.T, readOnly bool) *session {
 
 func (s *session) serveAPI(w http.ResponseWriter, r *http.Request) {
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
-	if !reads || r.Header.Get("Upgrade") != "" {
+	if !reads || r.Header.Get("Upgrade") != "" && r.URL.Path != "/_ping" { // a ping asks only for heartbeats
 		s.mu.Lock()
 		s.changes = append(s.changes, r.Method+" "+r.URL.Path)
 		s.mu.Unlock()

@@ -149,16 +149,18 @@ func (p *logPrinter) expect(c *stackClient, query skepclient.LogsOptions) {
 }
 
 func (p *logPrinter) printAll(lines *skepclient.Lines[swarmapi.LogLine]) error {
+	var reported error
 	for {
 		line, err := lines.Next()
 		switch {
 		case errors.Is(err, io.EOF):
-			return p.out.Flush()
+			return errors.Join(reported, p.out.Flush())
 		case err != nil:
-			return errors.Join(fmt.Errorf("the log has broken off: %w; run the command again, with --since", err), p.out.Flush())
+			return errors.Join(fmt.Errorf("the log of all tasks has broken off: %w; run the command again, with --since", err), p.out.Flush())
 		case line.Error != "":
 			return errors.Join(errors.New(line.Error), p.out.Flush())
 		case line.Notice:
+			reported = errors.New("the log may be incomplete: see the reports above")
 			err = p.out.Flush()
 			fmt.Fprintln(p.notices, plan.Printable(line.Text))
 		default:

@@ -37,11 +37,11 @@ func TestLogPrinter_keepsReportsApartFromLines(t *testing.T) {
 {"Service":"shop_web","Task":"2","Text":"three"}
 `
 	const want = "\x1b[36mweb.1 |\x1b[0m one\n\x1b[33mother.n 2 |\x1b[0m two\n\x1b[36mweb.2     |\x1b[0m three\n"
-	for end, wantErr := range map[string]string{"": "", `{"Error":"n2 is lost"}` + "\n": "n2 is lost", `{"Te`: "broken off"} {
+	for end, wantErr := range map[string]string{"": "incomplete", `{"Error":"n2 is lost"}` + "\n": "n2 is lost", `{"Te`: "broken off"} {
 		var out, notices strings.Builder
 		p := &logPrinter{out: bufio.NewWriter(&out), notices: &notices, colored: true, prefix: "shop_"}
 		err := p.printAll(logOf(t, body+end))
-		if (err == nil) != (wantErr == "") || err != nil && !strings.Contains(err.Error(), wantErr) {
+		if err == nil || !strings.Contains(err.Error(), wantErr) {
 			t.Errorf("after %q: got %v, want %q", end, err, wantErr)
 		}
 		if out.String() != want || notices.String() != "skep: node n2 is down\n" {
