@@ -16,14 +16,15 @@ import (
 // reserves another node for a replica, and reports whether there is one.
 func Effects(
 	v *store.View, settings localvolume.Settings, nodeID string, keepData bool, relocate func(*swarmv1.Task) bool,
-) (effects []string) {
+) []string {
+	effects := []string{} // clients take null for the answer of an older manager
 	for _, t := range occupants(v, nodeID) {
 		s, site := v.Services.Get(t.GetServiceId()), volumes.SiteOf(v, settings, t)
 		data := strings.Join(site.Volumes, ", ")
 		switch {
 		case tasks.IsGlobal(s):
 			effects = append(effects, t.GetServiceAnnotations().GetName()+" is global, and its task stops last")
-		case !tasks.Wanted(t), skeplabel.IsOneOff(s), neverRestarts(s):
+		case !tasks.Wanted(t), tasks.Occupies(replacement(v, t)), skeplabel.IsOneOff(s), neverRestarts(s):
 			effects = append(effects, nameOf(t)+" stops")
 		case site.Required && keepData:
 			effects = append(effects, nameOf(t)+" stops, and waits for the node with its data: "+data)

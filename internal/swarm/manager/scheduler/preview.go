@@ -124,10 +124,10 @@ func (p Preview) WaitingWith(s *swarmv1.Service, nanoCPUs, memory int64) (waitin
 }
 
 // Relocate reserves another node for a replica, as if its node were drained and its data could move along. It reports
-// whether there is such a node.
+// whether there is such a node. The replacement has the present spec of the service, which may be newer than that of t.
 func (p Preview) Relocate(t *swarmv1.Task) bool {
 	p.cs.nodes.Remove(t.GetNodeId())
-	return p.placeAgain(t, t.GetSpec(), t.GetNodeId())
+	return p.placeAgain(t, p.round.view.Services.Get(t.GetServiceId()).GetSpec().GetTask(), t.GetNodeId())
 }
 
 // placeAgain reserves a node for a copy of t with the given spec, and reports whether there is one. Neither data nor

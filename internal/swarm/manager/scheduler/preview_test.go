@@ -129,3 +129,12 @@ func TestPreview_givesTheRoomOfOtherNodesToOneDrainedReplicaOnly(t *testing.T) {
 		}
 	}
 }
+
+func TestPreview_relocatesAReplicaWithThePresentSpecOfItsService(t *testing.T) {
+	all := service("web", 1, reserving(1))
+	all[0].(*swarmv1.Service).Spec.Task = reserving(9)
+	v := newSwarm(t, append(all, ready("a"), ready("b"))...).settled()
+	if preview(v).Relocate(v.Tasks.Get("web.1")) {
+		t.Error("9 GiB fit on a node with 8 GiB")
+	}
+}
