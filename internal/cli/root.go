@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,74 +44,73 @@ func Main(args []string, streams Streams) int {
 
 // Run is Main without signal handling: canceling ctx has the effect of the first signal.
 func Run(ctx context.Context, args []string, streams Streams) int {
-	err := execute(ctx, args, streams)
-	var exit command.ExitError
-	switch {
-	case err == nil:
-		return 0
-	case errors.As(err, &exit):
-		return exit.Code
-	default:
-		fmt.Fprintln(streams.Err, "skep: "+err.Error())
-		return 1
-	}
-}
-
-func execute(ctx context.Context, args []string, streams Streams) error {
 	if slices.Equal(args, []string{pluginMetadata}) {
-		return writePluginMetadata(streams.Out)
+		return report(streams.Err, writePluginMetadata(streams.Out))
 	}
 	args, err := fromDocker(args)
 	if err != nil {
-		return err
+		return report(streams.Err, err)
 	}
 	root := newRootCommand(os.Getenv)
 	root.SetArgs(flagsyntax.Normalise(root, args))
 	root.SetIn(streams.In)
 	root.SetOut(streams.Out)
 	root.SetErr(streams.Err)
-	return root.ExecuteContext(ctx)
+
+	// Cobra's errors have no common type. But it checks flags and arguments before it calls this hook, so each error
+	// up to the end of the hook is a usage error. A command marks those that it finds later with command.Usagef.
+	isAccepted := false
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+		_, err := command.LogLevel(cmd)
+		err = cmp.Or(err, cmd.ValidateRequiredFlags(), cmd.ValidateFlagGroups())
+		isAccepted = err == nil
+		return err
+	}
+	cmd, err := root.ExecuteContextC(ctx)
+	status := report(streams.Err, err)
+	if err != nil && !isAccepted || errors.As(err, &command.UsageError{}) {
+		usage := cmd.UseLine()
+		if cmd.HasSubCommands() {
+			usage += " COMMAND"
+		}
+		fmt.Fprintf(streams.Err, "Usage: %s\n", usage)
+	}
+	return status
+}
+
+// report prints the error of a command, if there is one to print, and returns the exit status.
+func report(out io.Writer, err error) int {
+	if exit, isPrinted := errors.AsType[command.ExitError](err); isPrinted || err == nil {
+		return exit.Code
+	}
+	fmt.Fprintln(out, "skep: "+err.Error())
+	return 1
 }
 
 // Command returns the root command with all subcommands, for tools that generate documentation.
 func Command() *cobra.Command { return newRootCommand(func(string) string { return "" }) }
 
 func newRootCommand(getenv func(string) string) *cobra.Command {
-	root := &cobra.Command{
+	root := command.WithSubcommandsOnly(&cobra.Command{
 		Use:   "skep",
-		Short: "Many Docker Engines as one",
-		Long: `Many Docker Engines as one.
+		Short: "Run your Compose file on several machines",
+		Long: `Run your Compose file on several machines. skep makes Docker Engines a swarm.
 
 First steps, as root:
 
-  skep socket on                  on each machine: docker then talks to skep
-  docker swarm init               on the first: prints a line to paste on the others
-  docker service create --name web --replicas 3 -p 8080:80 nginx
-  skep deploy                     or all services of a compose.yaml
-  skep doctor                     if something is wrong
+  skep socket on       on each machine: docker then talks to skep
+  docker swarm init    on the first: prints a line to paste on the others
+  skep deploy          beside your compose.yaml: shows a plan, and carries it out
+  skep doctor          if something is wrong
 
-Services, stacks, nodes and containers are managed with docker, not with this command.
+Keep your tools: docker exec, logs and ps reach the containers of all machines.
 
 Flags can be written with one dash or two: -strategy binpack is the same as
 --strategy binpack.`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Version:       version.Version + " (" + version.Commit() + ")",
-		Args:          cobra.ArbitraryArgs,
-		// Report an invalid log level before the command starts.
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := command.LogLevel(cmd)
-			return err
-		},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cmd.Help()
-			}
-			return command.Unknown(cmd, args)
-		},
-	}
-	// Arguments after an unknown command are not flags of the root command.
-	root.Flags().SetInterspersed(false)
+	})
 	command.AddLogFlags(root, getenv)
 	root.PersistentFlags().Bool(command.ExperimentalFlag, false, "report experimental mode in docker info and docker version (manage and daemon only)")
 	addGroup(root, "stack", "Work with the stack of a Compose file", stackcmd.Commands())
@@ -119,6 +119,8 @@ Flags can be written with one dash or two: -strategy binpack is the same as
 	addGroup(root, "standalone", "Put one Docker API in front of engines, without a swarm", standalonecmd.Commands())
 	root.AddCommand(labcmd.Command(), newVersionCommand())
 	root.SetHelpCommand(newHelpCommand(root))
+	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
+	command.AddCompletions(root)
 	return root
 }
 

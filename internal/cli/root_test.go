@@ -23,10 +23,10 @@ func TestSkep_hasTheOutputThatScriptsExpect(t *testing.T) {
 		code       int
 		out, err   string // what they begin with
 	}{
-		{"no command", "", 0, "Many Docker Engines as one", ""},
-		{"-h", "-h", 0, "Many Docker Engines as one", ""},
-		{"-help", "-help", 0, "Many Docker Engines as one", ""},
-		{"help", "help", 0, "Many Docker Engines as one", ""},
+		{"no command", "", 0, "Run your Compose file", ""},
+		{"-h", "-h", 0, "Run your Compose file", ""},
+		{"-help", "-help", 0, "Run your Compose file", ""},
+		{"help", "help", 0, "Run your Compose file", ""},
 		{"help of a command", "help join", 0, "Register the address of an engine", ""},
 		{"help of a short name", "h j", 0, "Register the address of an engine", ""},
 		{"help of no command", "help bogus", 0, "No help topic for 'bogus'\n", ""},

@@ -32,6 +32,7 @@ func (s *swarm) testDrainCommand(t *testing.T) {
 	s.createOn(t, s.n2, "kept", "kept")
 	s.drain(t, s.n1, []string{"n1"}, 1, "nothing was changed", "0 of 1 managers")
 
+	s.drain(t, s.n1, []string{"--dry-run", "n2"}, 0, "kept.1", "n2 can be drained")
 	s.drain(t, s.n1, []string{"--keep-data", "n2"}, 0, "the data of kept stays on n2", "n2 may be switched off")
 	s.wantStopped(t, s.n2, "kept")
 	s.docker(t, "node", "update", "--availability", "active", "n2")

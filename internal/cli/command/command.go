@@ -3,9 +3,12 @@
 package command
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"strings"
+
+	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/lib/textfile"
 )
@@ -27,9 +30,30 @@ const ExperimentalFlag = "experimental"
 
 // ExitError ends the program with status Code without printing a message. The command has
 // already printed it.
-type ExitError struct{ Code int }
+type ExitError struct {
+	Code int
+	// Cause is the error that was printed. It may be nil.
+	Cause error
+}
 
 func (e ExitError) Error() string { return fmt.Sprintf("exit status %d", e.Code) }
+func (e ExitError) Unwrap() error { return e.Cause }
+
+// UsageError is a mistake in the arguments or flags of a command. The usage line is printed after it.
+type UsageError struct{ error }
+
+// Usagef is like fmt.Errorf, and returns a [UsageError].
+func Usagef(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
+
+// PrintJSON prints a value as indented JSON.
+func PrintJSON(cmd *cobra.Command, value any) error {
+	encoder := json.NewEncoder(cmd.OutOrStdout())
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(value)
+}
+
+// NonNil returns a list that JSON shows as [] if it is empty, and never as null.
+func NonNil[T any](list []T) []T { return append([]T{}, list...) }
 
 // maxSecret is the maximum size in bytes of a file that contains a single line.
 const maxSecret = 4 << 10
@@ -38,7 +62,7 @@ const maxSecret = 4 << 10
 func Secret(flag, value, path, env string) (string, error) {
 	switch {
 	case value != "" && path != "":
-		return "", fmt.Errorf("%s and %s-file are mutually exclusive", flag, flag)
+		return "", Usagef("%s and %s-file are mutually exclusive", flag, flag)
 	case value != "":
 		return value, nil
 	case path == "":

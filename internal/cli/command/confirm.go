@@ -4,16 +4,16 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
+
+	"github.com/skep/skep/internal/cli/volumetext"
 )
 
 var errDeclined = errors.New("canceled; nothing was changed")
 
-// Confirm prints a warning. If the input is a terminal, it then returns an error unless the user agrees to go on.
+// Confirm prints a warning. If [CanAsk] is true, it then returns an error unless the user agrees to go on.
 func Confirm(cmd *cobra.Command, warning string) error {
 	if _, err := fmt.Fprintln(cmd.OutOrStdout(), warning); err != nil {
 		return err
@@ -39,8 +39,11 @@ func Confirm(cmd *cobra.Command, warning string) error {
 	return errDeclined
 }
 
-// CanAsk reports whether the input is a terminal.
+// AddYesFlag adds the flag with which [Confirm] does not ask.
+func AddYesFlag(cmd *cobra.Command) { cmd.Flags().BoolP("yes", "y", false, "do not ask") }
+
+// CanAsk reports whether the input is a terminal, and --yes is not set.
 func CanAsk(cmd *cobra.Command) bool {
-	in, isFile := cmd.InOrStdin().(*os.File)
-	return isFile && term.IsTerminal(int(in.Fd()))
+	yes, _ := cmd.Flags().GetBool("yes") // false if the command lacks the flag
+	return !yes && volumetext.IsTerminal(cmd.InOrStdin())
 }

@@ -37,3 +37,16 @@ func TestConfirm_asksOnlyAtATerminal(t *testing.T) {
 		}
 	}
 }
+
+func TestConfirm_doesNotAskWithYes(t *testing.T) {
+	var out strings.Builder
+	cmd := &cobra.Command{RunE: func(cmd *cobra.Command, _ []string) error { return Confirm(cmd, "Final.") }}
+	AddYesFlag(cmd)
+	cmd.SetArgs([]string{"--yes"})
+	cmd.SetIn(terminaltest.New(t, "n\n"))
+	cmd.SetOut(&out)
+	cmd.SetErr(&out)
+	if err := cmd.ExecuteContext(t.Context()); err != nil || out.String() != "Final.\n" {
+		t.Errorf("got %v after %q", err, &out)
+	}
+}

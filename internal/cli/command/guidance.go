@@ -13,8 +13,8 @@ import (
 // SocketHint follows the advice to run a command of docker.
 const SocketHint = "docker talks to skep after skep socket on, or with -H " + DefaultDaemonHost
 
-// Unknown returns the error for args that name no command of root.
-func Unknown(root *cobra.Command, args []string) error {
+// unknownCommand returns the error for args that name no command of root.
+func unknownCommand(root *cobra.Command, args []string) error {
 	switch args[0] {
 	case "up", "compose":
 		return fmt.Errorf("there is no command %q: skep deploy runs the services of a compose.yaml in the swarm",
@@ -24,10 +24,8 @@ func Unknown(root *cobra.Command, args []string) error {
 			args[0])
 	case "init", "leave", "join-token", "unlock":
 		return dockerCommand(append([]string{"swarm"}, args...))
-	case "deploy":
-		return dockerCommand(append([]string{"stack"}, args...))
 	case "swarm", "node", "service", "stack", "secret", "config", "network", "container", "context",
-		"system", "run", "ps", "exec", "inspect", "info", "images", "pull", "push", "build", "start", "stop",
+		"system", "ps", "exec", "inspect", "info", "images", "pull", "push", "build", "start", "stop",
 		"restart", "rm", "events", "stats", "login":
 		return dockerCommand(args)
 	}
@@ -54,6 +52,8 @@ func WithSubcommandsOnly(cmd *cobra.Command, ofDocker ...string) *cobra.Command 
 		switch {
 		case len(args) == 0:
 			return nil
+		case !cmd.HasParent():
+			return unknownCommand(cmd, args)
 		case slices.Contains(ofDocker, args[0]):
 			return dockerCommand(append([]string{cmd.Name()}, args...))
 		}

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"fmt"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -53,7 +52,7 @@ func (f *ServerFlags) ServerConfig() apiserver.Config {
 func (f *ServerFlags) Grace() (time.Duration, error) {
 	d, err := time.ParseDuration(f.shutdownTimeout)
 	if err != nil || d <= 0 {
-		return 0, fmt.Errorf("--shutdown-timeout should be a positive duration such as 10s, not %q", f.shutdownTimeout)
+		return 0, Usagef("--shutdown-timeout should be a positive duration such as 10s, not %q", f.shutdownTimeout)
 	}
 	return d, nil
 }
@@ -73,7 +72,7 @@ func ConnectProcess(cmd *cobra.Command, server *apiserver.Config) (done func(), 
 // CheckStateDir refuses a relative path, and a directory of a newer version.
 func CheckStateDir(path string) error {
 	if !filepath.IsAbs(path) {
-		return fmt.Errorf("--state-dir should be an absolute path, not %q", path)
+		return Usagef("--state-dir should be an absolute path, not %q", path)
 	}
 	return format.CheckDir(path, "skep state 1")
 }

@@ -2,7 +2,6 @@
 package labcmd
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -39,7 +38,7 @@ is not affected. Set $DOCKERD to use another dockerd binary for new machines.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.PersistentFlags().StringVar(&cfg.Name, "name", "", "name of the lab (default: the lab in --dir, otherwise "+lab.DefaultName+")")
-	cmd.PersistentFlags().StringVar(&cfg.Dir, "dir", "", "directory of the lab (default: $SKEP_LAB_DIR, otherwise "+lab.DefaultParent+"/NAME)")
+	cmd.PersistentFlags().StringVar(&cfg.Dir, "dir", "", "`DIRECTORY` of the lab (default: $SKEP_LAB_DIR, otherwise "+lab.DefaultParent+"/NAME)")
 	cmd.AddCommand(
 		newLabCheckCommand(),
 		newLabUpCommand(&cfg),
@@ -54,6 +53,17 @@ is not affected. Set $DOCKERD to use another dockerd binary for new machines.`,
 		cmd.AddCommand(newLabVerbCommand(&cfg, verb))
 	}
 	return cmd
+}
+
+// withLab returns a command function that calls run with the lab that the flags name.
+func withLab(cfg *lab.Config, run func(*cobra.Command, *lab.Lab, []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		l, err := lab.New(*cfg)
+		if err != nil {
+			return err
+		}
+		return run(cmd, l, args)
+	}
 }
 
 func newLabCheckCommand() *cobra.Command {
@@ -94,7 +104,7 @@ dockerd flags and $DOCKERD apply only to new machines.`,
 			if subnet != "" {
 				prefix, err := netip.ParsePrefix(subnet)
 				if err != nil {
-					return fmt.Errorf("--subnet: %w", err)
+					return command.Usagef("--subnet: %w", err)
 				}
 				cfg.Subnet = prefix
 			}
@@ -126,7 +136,7 @@ dockerd flags and $DOCKERD apply only to new machines.`,
 	flags := cmd.Flags()
 	flags.IntVarP(&machines, "machines", "n", 3, "minimum number of machines, named n1 to nN")
 	flags.StringVar(&subnet, "subnet", "", "subnet of a new lab (default 10.99.0.0/24); the host part of machine nK's address is 10+K")
-	flags.StringArrayVar(&cfg.Images, "load", nil, "tar file with images to load into all machines (repeatable)")
+	flags.StringArrayVar(&cfg.Images, "load", nil, "tar `FILE` with images to load into all machines (repeatable)")
 	flags.StringArrayVar(&labels, "label", nil, "engine label KEY=VALUE, or MACHINE:KEY=VALUE for one machine (repeatable)")
 	flags.StringArrayVar(&cfg.DockerdFlags, "dockerd-flag", nil, "additional command line flag for dockerd (repeatable)")
 	return cmd
@@ -140,13 +150,9 @@ func newLabDownCommand(cfg *lab.Config) *cobra.Command {
 
 This removes all processes (also those started on the LAN), networks, cgroups and
 disks. It also cleans up after an interrupted command or a reboot of the host.`,
-		RunE: func(cmd *cobra.Command, machines []string) error {
-			l, err := lab.New(*cfg)
-			if err != nil {
-				return err
-			}
+		RunE: withLab(cfg, func(cmd *cobra.Command, l *lab.Lab, machines []string) error {
 			return l.Down(cmd.Context(), machines...)
-		},
+		}),
 	}
 }
 
@@ -166,11 +172,7 @@ func newLabListCommand(cfg *lab.Config) *cobra.Command {
 
 MEMORY is the memory used by dockerd and its containerd.`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := lab.New(*cfg)
-			if err != nil {
-				return err
-			}
+		RunE: withLab(cfg, func(cmd *cobra.Command, l *lab.Lab, _ []string) error {
 			list, err := l.Status()
 			if errors.Is(err, lab.ErrNoLab) {
 				fmt.Fprintln(cmd.ErrOrStderr(), err)
@@ -180,12 +182,10 @@ MEMORY is the memory used by dockerd and its containerd.`,
 				return err
 			}
 			if asJSON {
-				out := json.NewEncoder(cmd.OutOrStdout())
-				out.SetIndent("", "  ")
-				return out.Encode(list)
+				return command.PrintJSON(cmd, command.NonNil(list))
 			}
 			return printMachines(cmd.OutOrStdout(), list)
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array")
 	return cmd
@@ -203,11 +203,7 @@ on the LAN; and SKEP_LAB_DISCOVERY, the same addresses as a nodes:// URL.`,
 		Example: `  eval "$(skep lab env n1)"; docker ps
   eval "$(skep lab env)"; echo "$SKEP_LAB_ENGINES"`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			l, err := lab.New(*cfg)
-			if err != nil {
-				return err
-			}
+		RunE: withLab(cfg, func(cmd *cobra.Command, l *lab.Lab, args []string) error {
 			machines := l.Machines()
 			if len(machines) == 0 {
 				return fmt.Errorf("%w %q in %s; skep lab up makes one", lab.ErrNoLab, l.Name(), l.Dir())
@@ -226,7 +222,7 @@ on the LAN; and SKEP_LAB_DISCOVERY, the same addresses as a nodes:// URL.`,
 				}
 			}
 			return fmt.Errorf("no machine %q in lab %q; skep lab ls shows them", args[0], l.Name())
-		},
+		}),
 	}
 }
 
@@ -244,20 +240,16 @@ it creates are reachable from the host.`,
   skep lab exec n1 -- docker ps
   skep lab exec n1 sh`,
 		Args: cobra.MinimumNArgs(2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			l, err := lab.New(*cfg)
-			if err != nil {
-				return err
-			}
+		RunE: withLab(cfg, func(cmd *cobra.Command, l *lab.Lab, args []string) error {
 			target, argv := args[0], args[1:]
 			if argv[0] == "--" {
 				argv = argv[1:]
 			}
 			if len(argv) == 0 {
-				return errors.New("no command to run; see skep lab exec --help")
+				return command.Usagef("no command to run; see skep lab exec --help")
 			}
 			return exit(l.Exec(target, argv))(cmd)
-		},
+		}),
 	}
 	cmd.Flags().SetInterspersed(false)
 	return cmd
@@ -265,16 +257,12 @@ it creates are reachable from the host.`,
 
 func newLabLoadCommand(cfg *lab.Config) *cobra.Command {
 	return &cobra.Command{
-		Use:   "load TAR [MACHINE...]",
+		Use:   "load FILE [MACHINE...]",
 		Short: "Load images from a tar file (docker save) into all or some machines",
 		Args:  cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			l, err := lab.New(*cfg)
-			if err != nil {
-				return err
-			}
+		RunE: withLab(cfg, func(cmd *cobra.Command, l *lab.Lab, args []string) error {
 			return l.Load(cmd.Context(), args[0], args[1:]...)
-		},
+		}),
 	}
 }
 

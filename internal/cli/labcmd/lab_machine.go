@@ -41,12 +41,8 @@ func newLabVerbCommand(cfg *lab.Config, verb labVerb) *cobra.Command {
 		Short: verb.short,
 		Long:  verb.long,
 		Args:  cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, machines []string) error {
-			l, err := lab.New(*cfg)
-			if err != nil {
-				return err
-			}
+		RunE: withLab(cfg, func(cmd *cobra.Command, l *lab.Lab, machines []string) error {
 			return verb.do(l, cmd.Context(), machines...)
-		},
+		}),
 	}
 }

@@ -103,9 +103,9 @@ func (f *backupFlags) writeFile(cmd *cobra.Command, path string) error {
 func (f *backupFlags) writeToArchive(cmd *cobra.Command, dir string) error {
 	switch {
 	case f.keep < 1:
-		return errors.New("--keep must be at least 1")
+		return command.Usagef("--keep must be at least 1")
 	case dir == "-":
-		return errors.New("--keep needs a directory, not standard output")
+		return command.Usagef("--keep needs a directory, not standard output")
 	case f.socket == "" && node.IsWorker(f.stateDir):
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), "This node is a worker: there is nothing to back up.")
 		return err
@@ -113,7 +113,7 @@ func (f *backupFlags) writeToArchive(cmd *cobra.Command, dir string) error {
 	key, made, err := backupKey(f.keyFile, os.Getenv)
 	switch {
 	case made:
-		return errors.New("--keep needs a key: create one with skep backup --create-key FILE, " +
+		return command.Usagef("--keep needs a key: create one with skep backup --create-key FILE, " +
 			"and pass it with --key-file")
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("%w: copy it from another manager, or run skep backup --create-key %s", err, f.keyFile)

@@ -15,15 +15,14 @@ import (
 )
 
 func newNetCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "net", Short: "Diagnose the networks of a swarm", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
+	cmd := command.WithSubcommandsOnly(&cobra.Command{Use: "net", Short: "Diagnose the networks of a swarm"})
 	cmd.AddCommand(newDoctorCommand())
 	return cmd
 }
 
 func newDoctorCommand() *cobra.Command {
 	var node string
-	var mend bool
+	var mend, asJSON bool
 	cmd := command.WithClient(&cobra.Command{
 		Use:   "doctor [flags]",
 		Short: "Check the networks of a node",
@@ -41,10 +40,25 @@ if there is a problem.`,
 		if err != nil {
 			return err
 		}
-		return printReport(cmd.OutOrStdout(), &report)
+		problems := len(report.Problems)
+		report.Networks, report.Problems = command.NonNil(report.Networks), command.NonNil(report.Problems)
+		for i, n := range report.Networks {
+			problems += len(n.Problems)
+			report.Networks[i].Problems = command.NonNil(n.Problems)
+		}
+		if asJSON {
+			err = command.PrintJSON(cmd, report)
+		} else {
+			err = printReport(cmd.OutOrStdout(), &report)
+		}
+		if err == nil && problems > 0 {
+			return fmt.Errorf("%d problems found; --mend repairs the kernel's configuration", problems)
+		}
+		return err
 	})
 	cmd.Flags().StringVar(&node, "node", "", "name or ID of a `NODE` to check through the manager at --host (default: the node at --host)")
 	cmd.Flags().BoolVar(&mend, "mend", false, "repair differences in the kernel's configuration")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the report as one JSON object")
 	return cmd
 }
 
@@ -56,9 +70,7 @@ func printReport(out io.Writer, r *network.Report) error {
 	fmt.Fprint(out, "\n\n")
 	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(table, "NETWORK\tHERE\tCONTAINERS\tSERVICES\tNODES\tSTATE")
-	problems := len(r.Problems)
 	for _, n := range r.Networks {
-		problems += len(n.Problems)
 		state := "ok"
 		if r.NotCompared {
 			state = "not compared with the store"
@@ -73,9 +85,6 @@ func printReport(out io.Writer, r *network.Report) error {
 	}
 	for _, p := range r.Problems {
 		fmt.Fprintln(out, p)
-	}
-	if problems > 0 {
-		return fmt.Errorf("%d problems found; --mend repairs the kernel's configuration", problems)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ prints both, so try each with a --state-dir of its own.`,
 			case docker != "" && len(args) != 0:
 				return errors.New("restore either from a FILE or with --from-docker, not both")
 			case docker == "" && unlockKeyFile != "":
-				return errors.New("--unlock-key-file belongs to --from-docker: a backup has a key of its own, --key-file")
+				return command.Usagef("--unlock-key-file belongs to --from-docker: a backup has a key of its own, --key-file")
 			}
 			return nil
 		},

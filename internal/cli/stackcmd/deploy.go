@@ -2,7 +2,6 @@ package stackcmd
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -26,9 +25,9 @@ import (
 const wouldChange = 2
 
 type deployFlags struct {
-	project                      composefile.Options
-	config                       deploy.Config
-	dryRun, json, yes, withLogin bool
+	stackFlags
+	config                  deploy.Config
+	dryRun, json, withLogin bool
 }
 
 func newDeployCommand() *cobra.Command {
@@ -47,19 +46,10 @@ Without STACK, the stack has the name of the project.
 		Example: `  skep deploy
   skep deploy -f compose.yaml -f production.yaml --rollback shop
   skep deploy --dry-run --json`,
-		Args: cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.check(); err != nil {
-				return err
-			}
-			f.project.Name = strings.Join(args, "")
-			return f.run(cmd)
-		},
+		RunE: f.run,
 	}
+	f.addWithArgument(cmd)
 	flags := cmd.Flags()
-	command.AddAPIFlags(cmd)
-	flags.StringArrayVarP(&f.project.Files, "file", "f", nil,
-		"Compose `FILE`, or - for the input; later ones override (default: $COMPOSE_FILE, then compose.yaml and its override)")
 	flags.StringArrayVar(&f.project.EnvFiles, "env-file", nil, "`FILE` with variables (default: .env)")
 	flags.StringArrayVar(&f.project.Profiles, "profile", nil, "`NAME` of a profile to activate (default: $COMPOSE_PROFILES)")
 	flags.StringVar(&f.project.Directory, "project-directory", "",
@@ -75,22 +65,25 @@ func (f *deployFlags) addPlanFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only show the plan; the exit status is 2 if it has changes")
 	flags.BoolVar(&f.json, "json", false, "with --dry-run, print the plan as JSON")
-	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask")
+	command.AddYesFlag(cmd)
 	flags.DurationVar(&f.config.Timeout, "timeout", 10*time.Minute, "how long to wait for the services, without builds")
 	flags.BoolVar(&f.withLogin, "with-registry-auth", false, "store your logins to registries with the services")
 }
 
 func (f *deployFlags) check() error {
 	if f.json && !f.dryRun {
-		return errors.New("--json needs --dry-run")
+		return command.Usagef("--json needs --dry-run")
 	}
 	if f.config.Timeout <= 0 {
-		return errors.New("--timeout must be more than 0")
+		return command.Usagef("--timeout must be more than 0")
 	}
 	return nil
 }
 
-func (f *deployFlags) run(cmd *cobra.Command) error {
+func (f *deployFlags) run(cmd *cobra.Command, _ []string) error {
+	if err := f.check(); err != nil {
+		return err
+	}
 	ctx, out := cmd.Context(), cmd.OutOrStdout()
 	// compose-go warns through this logger, such as of variables that are not set.
 	logrus.SetOutput(cmd.ErrOrStderr())
@@ -131,10 +124,8 @@ func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment, endpoin
 	}
 	switch {
 	case f.json:
-		encoder := json.NewEncoder(out)
-		encoder.SetIndent("", "  ")
-		err = encoder.Encode(d.Plan)
-	case f.dryRun || f.yes || !d.Plan.Changes:
+		err = command.PrintJSON(cmd, d.Plan)
+	case f.dryRun || !d.Plan.Changes:
 		_, err = io.WriteString(out, text)
 	default:
 		err = command.Confirm(cmd, strings.TrimSuffix(text, "\n"))
@@ -162,7 +153,7 @@ func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment, endpoin
 // configure completes the configuration of a deploy or a rollback.
 func (f *deployFlags) configure(cmd *cobra.Command, api *skepclient.Client, endpoint *dockerhost.Endpoint) error {
 	f.config.API, f.config.Progress = api, cmd.OutOrStdout()
-	f.config.Unattended = f.yes || !command.CanAsk(cmd)
+	f.config.Unattended = !command.CanAsk(cmd)
 	if !f.withLogin {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/forward"
 	"github.com/skep/skep/internal/deploy/plan"
 )
@@ -17,8 +18,8 @@ func newForwardCommand() *cobra.Command {
 	var f stackFlags
 	cmd := &cobra.Command{
 		Use:   "forward [flags] SERVICE [LOCAL:]PORT",
-		Short: "Lead a port of this machine to a service",
-		Long: `Lead a port of this machine to a service.
+		Short: "Forward a local port to a service",
+		Long: `Forward a local port to a service.
 
 The command listens on 127.0.0.1 until you end it. Each TCP connection goes to a ready task,
 which need not publish the port. LOCAL is the same as PORT by default; 0 is any free port.
@@ -27,7 +28,7 @@ which need not publish the port. LOCAL is the same as PORT by default; 0 is any 
 		Example: `  skep forward db 5432
   skep forward db 15432:5432`,
 		Args:              cobra.ExactArgs(2),
-		ValidArgsFunction: f.completeServices,
+		ValidArgsFunction: f.completeFirst((*stackClient).serviceNames),
 		RunE:              func(cmd *cobra.Command, args []string) error { return runForward(cmd, &f, args[0], args[1]) },
 	}
 	f.add(cmd)
@@ -71,7 +72,7 @@ func parseForwardedPorts(text string) (local, remote uint16, err error) {
 	from, localErr := strconv.ParseUint(first, 10, 16)
 	to, remoteErr := strconv.ParseUint(second, 10, 16)
 	if localErr != nil || remoteErr != nil || to == 0 {
-		return 0, 0, fmt.Errorf("%q is no TCP port: give PORT or LOCAL:PORT, such as 5432 or 15432:5432", text)
+		return 0, 0, command.Usagef("%q is no TCP port: give PORT or LOCAL:PORT, such as 5432 or 15432:5432", text)
 	}
 	return uint16(from), uint16(to), nil
 }

@@ -2,7 +2,6 @@ package stackcmd
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -29,8 +28,6 @@ The managers keep the last five deploys, and the last five that have succeeded; 
 returns to one of those. Without STACK, the stack is that of the project in this directory.
 
 ` + command.APIHelp,
-		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: target.completeStacks,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := target.connect(cmd)
 			if err != nil {
@@ -46,9 +43,7 @@ returns to one of those. Without STACK, the stack is that of the project in this
 			case err != nil:
 				return err
 			case asJSON:
-				encoder := json.NewEncoder(cmd.OutOrStdout())
-				encoder.SetIndent("", "  ")
-				return encoder.Encode(h.Deploys)
+				return command.PrintJSON(cmd, command.NonNil(h.Deploys))
 			case len(h.Deploys) == 0:
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "The stack %s has no history yet: skep deploy begins it.\n", name)
 				return err
@@ -56,7 +51,7 @@ returns to one of those. Without STACK, the stack is that of the project in this
 			return printHistory(cmd.OutOrStdout(), h, time.Local)
 		},
 	}
-	target.add(cmd)
+	target.addWithArgument(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the deploys as JSON")
 	return cmd
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
@@ -40,17 +41,15 @@ go to the standard output. Reports of missing lines go to the standard error.
 		Example: `  skep logs -f --tail 20
   skep logs --since 1h web db`,
 		RunE: f.run,
-		ValidArgsFunction: func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
-			return f.complete(cmd, func(c *stackClient) []string { return append(c.serviceNames(), c.stackNames()...) })
-		},
 	}
-	f.add(cmd)
+	cmd.ValidArgsFunction = f.complete(func(c *stackClient) []string { return append(c.serviceNames(), c.stackNames()...) })
 	flags := cmd.Flags()
 	flags.BoolVarP(&f.follow, "follow", "f", false, "wait for new lines")
 	flags.StringVar(&f.since, "since", "", "only lines after a `TIME`, such as 90m, 2027-01-31 or 2027-01-31T08:00:00Z")
 	flags.StringVarP(&f.tail, "tail", "n", "all", "`NUMBER` of past lines of each task")
 	flags.BoolVarP(&f.timestamps, "timestamps", "t", false, "show the time of each line")
 	flags.BoolVar(&f.noColor, "no-color", false, "show names without colours, as $NO_COLOR does")
+	f.add(cmd)
 	return cmd
 }
 
@@ -118,7 +117,7 @@ func parseSince(text string, now time.Time) (string, error) {
 			return t.Format(time.RFC3339Nano), nil
 		}
 	}
-	return "", fmt.Errorf("--since %s: give a duration such as 90m or 48h, or a time such as 2027-01-31T08:00", text)
+	return "", command.Usagef("--since %s: give a duration such as 90m or 48h, or a time such as 2027-01-31T08:00", text)
 }
 
 // logPrinter prints lines behind the names of their tasks.

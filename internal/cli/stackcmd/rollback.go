@@ -1,8 +1,6 @@
 package stackcmd
 
 import (
-	"errors"
-
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
@@ -11,8 +9,7 @@ import (
 
 type rollbackFlags struct {
 	deployFlags
-	target stackFlags
-	to     int
+	to int
 }
 
 func newRollbackCommand() *cobra.Command {
@@ -24,16 +21,14 @@ func newRollbackCommand() *cobra.Command {
 
 The services get the settings, images, secrets and configs that they had then. No files are
 needed. Data does not go back, no migration runs or is undone, and no service is removed.
-Without STACK, the stack is that of the project in this directory.
+Without STACK, the stack is that of the project in this directory, or of --file.
 
 ` + command.APIHelp,
 		Example: `  skep rollback
   skep rollback --to 12 --dry-run shop`,
-		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: f.target.completeStacks,
-		RunE:              f.run,
+		RunE: f.run,
 	}
-	f.target.add(cmd)
+	f.addWithArgument(cmd)
 	f.addPlanFlags(cmd)
 	cmd.Flags().IntVar(&f.to, "to", 0,
 		"`NUMBER` of a deploy in skep history (default: the last good one before what the stack runs)")
@@ -42,12 +37,12 @@ Without STACK, the stack is that of the project in this directory.
 
 func (f *rollbackFlags) run(cmd *cobra.Command, args []string) error {
 	if cmd.Flags().Changed("to") && f.to < 1 {
-		return errors.New("--to needs the number of a deploy; see skep history")
+		return command.Usagef("--to needs the number of a deploy; see skep history")
 	}
 	if err := f.check(); err != nil {
 		return err
 	}
-	c, err := f.target.connect(cmd)
+	c, err := f.connect(cmd)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package stackcmd
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -41,7 +42,7 @@ be executed, and 127 if it was not found. Flags after SERVICE belong to the comm
 		Example: `  skep run web ./manage.py migrate
   skep run web sh
   skep run db pg_dump -h db -U postgres -Fc >shop.dump`,
-		ValidArgsFunction: f.completeServices,
+		ValidArgsFunction: f.completeFirst((*stackClient).serviceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			code, err := f.run(cmd, args)
 			if err != nil {
@@ -59,7 +60,7 @@ be executed, and 127 if it was not found. Flags after SERVICE belong to the comm
 	flags.SetInterspersed(false)
 	flags.StringArrayVarP(&f.env, "env", "e", nil, "set a variable: `NAME=VALUE`, or NAME for its value here")
 	flags.StringVar(&f.entrypoint, "entrypoint", "", "`COMMAND` that replaces the entrypoint; \"\" for none")
-	flags.StringVarP(&f.request.User, "user", "u", "", "`USER` of the command, as a name or an ID")
+	flags.StringVarP(&f.request.User, "user", "u", "", "`ACCOUNT` in the container, as a name or an ID")
 	flags.StringVarP(&f.request.WorkingDir, "workdir", "w", "", "working `DIRECTORY` of the command")
 	flags.BoolVarP(&f.noTTY, "no-tty", "T", false, "use pipes, even if input and output are a terminal")
 	// Users of docker run type these by habit. They describe what the command does anyway.
@@ -73,15 +74,12 @@ be executed, and 127 if it was not found. Flags after SERVICE belong to the comm
 // runFailure prints an error, and ends the program with code, or else with oneoff.ExitFailure.
 func runFailure(cmd *cobra.Command, code int, err error) error {
 	fmt.Fprintln(cmd.ErrOrStderr(), "skep: "+volumetext.Printable(err.Error()))
-	if code == 0 {
-		code = oneoff.ExitFailure
-	}
-	return command.ExitError{Code: code}
+	return command.ExitError{Code: cmp.Or(code, oneoff.ExitFailure), Cause: err}
 }
 
 func (f *runFlags) run(cmd *cobra.Command, args []string) (code int, err error) {
 	if err := cobra.MinimumNArgs(1)(cmd, args); err != nil {
-		return 0, err
+		return 0, command.Usagef("%w", err)
 	}
 	if err := f.completeRequest(cmd, args[1:]); err != nil {
 		return 0, err
@@ -102,11 +100,11 @@ func (f *runFlags) run(cmd *cobra.Command, args []string) (code int, err error) 
 	return c.Run(cmd.Context(), service.Spec.Name, f.request)
 }
 
-func (f *runFlags) completeRequest(cmd *cobra.Command, command []string) (err error) {
-	if len(command) > 0 && command[0] == "--" {
-		command = command[1:]
+func (f *runFlags) completeRequest(cmd *cobra.Command, args []string) (err error) {
+	if len(args) > 0 && args[0] == "--" {
+		args = args[1:]
 	}
-	f.request.Cmd = command
+	f.request.Cmd = args
 	for _, variable := range f.env {
 		if strings.Contains(variable, "=") {
 			f.request.Env = append(f.request.Env, variable)
@@ -115,7 +113,7 @@ func (f *runFlags) completeRequest(cmd *cobra.Command, command []string) (err er
 		}
 	}
 	if f.request.Entrypoint, err = shellwords.Parse(f.entrypoint); err != nil {
-		return fmt.Errorf("--entrypoint: %w", err)
+		return command.Usagef("--entrypoint: %w", err)
 	}
 	if cmd.Flags().Changed("entrypoint") && len(f.request.Entrypoint) == 0 {
 		f.request.Entrypoint = []string{""} // engines take this for none

@@ -1,6 +1,7 @@
 package stackcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,12 +21,8 @@ import (
 	"github.com/skep/skep/internal/skepclient"
 )
 
-const (
-	// lookupTimeout limits the request for the list of services.
-	lookupTimeout = time.Minute
-	// completionTimeout is how long a shell may wait for names.
-	completionTimeout = 5 * time.Second
-)
+// lookupTimeout limits the request for the list of services.
+const lookupTimeout = time.Minute
 
 // stackHelp describes stackFlags in the help of a command.
 const stackHelp = `In a project's directory, the command uses its stack, and services have the short names of
@@ -34,14 +31,48 @@ the Compose file. Full names such as shop_web work everywhere.
 ` + command.APIHelp
 
 // stackFlags name the Docker API and the stack that a command works with.
-type stackFlags struct {
-	stack string
-}
+//
+// --stack, --project-name and the argument STACK all give the stack's name, and must agree. Without them, the stack has
+// the name of the project that --file or the current directory has.
+type stackFlags struct{ project composefile.Options }
 
+// add adds the flags. Call it after the command has added its own, because -f may be one of those.
 func (f *stackFlags) add(cmd *cobra.Command) {
 	command.AddAPIFlags(cmd)
-	cmd.Flags().StringVar(&f.stack, "stack", "", "`NAME` of the stack (default: that of the project in this directory)")
-	_ = cmd.RegisterFlagCompletionFunc("stack", f.completeStacks) // fails only for an unknown flag
+	flags, letter := cmd.Flags(), "f"
+	if flags.ShorthandLookup(letter) != nil {
+		letter = ""
+	}
+	flags.StringArrayVarP(&f.project.Files, "file", letter, nil, "Compose `FILE` of the project, or - for the input; "+
+		"later ones override (default: $COMPOSE_FILE, then compose.yaml and its override)")
+	flags.Var(nameValue{&f.project.Name}, "stack", "`NAME` of the stack (default: that of the project)")
+	flags.VarP(nameValue{&f.project.Name}, "project-name", "p", "same as --stack `NAME`")
+	for _, name := range []string{"stack", "project-name"} {
+		_ = cmd.RegisterFlagCompletionFunc(name, f.complete((*stackClient).stackNames)) // fails only for an unknown flag
+	}
+}
+
+// nameValue is the pflag.Value of a stack's name. It refuses a second name that differs from the first.
+type nameValue struct{ name *string }
+
+func (v nameValue) String() string { return *v.name }
+func (v nameValue) Type() string   { return "string" }
+
+func (v nameValue) Set(name string) error {
+	*v.name = cmp.Or(*v.name, name)
+	if name != "" && name != *v.name {
+		return fmt.Errorf("the stack is named both %s and %s: give one name", *v.name, name)
+	}
+	return nil
+}
+
+// addWithArgument is like add, for a command with the optional argument STACK.
+func (f *stackFlags) addWithArgument(cmd *cobra.Command) {
+	f.add(cmd)
+	cmd.ValidArgsFunction = f.completeFirst((*stackClient).stackNames)
+	cmd.Args = cobra.MatchAll(cobra.MaximumNArgs(1), func(_ *cobra.Command, args []string) error {
+		return nameValue{&f.project.Name}.Set(strings.Join(args, ""))
+	})
 }
 
 // stackClient is a client of the API that knows the services of the swarm, and the stack of the command.
@@ -51,6 +82,7 @@ type stackClient struct {
 	// stack is empty outside of a project, and if projectErr says why its name is unknown.
 	stack      string
 	projectErr error
+	isNamed    bool              // the command line has chosen the stack
 	profiles   map[string]string // see composefile.Outline
 	services   []swarm.Service
 }
@@ -67,9 +99,15 @@ func (f *stackFlags) connect(cmd *cobra.Command) (*stackClient, error) {
 	if err != nil {
 		return nil, errors.Join(err, api.Close())
 	}
-	c := &stackClient{Client: api, endpoint: endpoint, stack: f.stack, services: list.Items}
-	if c.stack == "" {
-		project, err := composefile.ReadOutline(ctx, os.Environ())
+	c := &stackClient{Client: api, endpoint: endpoint, stack: f.project.Name, services: list.Items}
+	hasFiles := len(f.project.Files) > 0
+	c.isNamed = c.stack != "" || hasFiles
+	if c.stack == "" || hasFiles {
+		f.project.Environ, f.project.Stdin = os.Environ(), cmd.InOrStdin()
+		project, err := composefile.ReadOutline(ctx, f.project)
+		if err != nil && hasFiles {
+			return nil, errors.Join(err, api.Close())
+		}
 		c.stack, c.profiles, c.projectErr = project.Name, project.Profiles, err
 	}
 	if errors.Is(c.projectErr, composefile.ErrNoProject) {
@@ -104,7 +142,11 @@ func (c *stackClient) service(name string) (swarm.Service, error) {
 	}
 	for _, full := range []string{stack.ServiceName(c.stack, name), name} {
 		if i := slices.IndexFunc(c.services, func(s swarm.Service) bool { return s.Spec.Name == full }); i >= 0 {
-			return c.services[i], nil
+			var err error
+			if c.isNamed { // with a misspelled stack, a short name must not select a service outside of all stacks
+				_, err = c.stackName(nil)
+			}
+			return c.services[i], err
 		}
 		if profile := c.profiles[name]; profile != "" {
 			return swarm.Service{}, fmt.Errorf("service %s has the profile %s, and is not deployed at %s: run skep deploy "+
@@ -153,26 +195,24 @@ func choices(names []string) string {
 	return "; choose from: " + strings.Join(names, ", ")
 }
 
-// completeServices completes the first argument with the name of a service.
-func (f *stackFlags) completeServices(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	if len(args) > 0 {
-		return nil, cobra.ShellCompDirectiveNoFileComp
+// completeFirst is like complete, for the first argument only.
+func (f *stackFlags) completeFirst(names func(*stackClient) []string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		if len(args) > 0 {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return f.complete(names)(cmd, args, typed)
 	}
-	return f.complete(cmd, (*stackClient).serviceNames)
 }
 
-func (f *stackFlags) completeStacks(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
-	return f.complete(cmd, (*stackClient).stackNames)
-}
-
-func (f *stackFlags) complete(cmd *cobra.Command, names func(*stackClient) []string) ([]string, cobra.ShellCompDirective) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
-	defer cancel()
-	cmd.SetContext(ctx)
-	c, err := f.connect(cmd)
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveError
-	}
-	defer c.Close()
-	return names(c), cobra.ShellCompDirectiveNoFileComp
+// complete returns a completion with names of stacks or services.
+func (f *stackFlags) complete(names func(*stackClient) []string) cobra.CompletionFunc {
+	return command.Complete(func(cmd *cobra.Command) []string {
+		c, err := f.connect(cmd)
+		if err != nil {
+			return nil
+		}
+		defer c.Close()
+		return names(c)
+	})
 }

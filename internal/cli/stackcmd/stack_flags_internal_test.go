@@ -36,7 +36,7 @@ func TestService_namesTheProfileOfAServiceThatIsNotDeployed(t *testing.T) {
 	t.Chdir(composetest.Write(t, map[string]string{
 		"compose.yaml": "include: [tools.yaml]", "tools.yaml": "services: {console: {image: a, profiles: [tools]}}",
 	}))
-	project, err := composefile.ReadOutline(t.Context(), nil)
+	project, err := composefile.ReadOutline(t.Context(), composefile.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

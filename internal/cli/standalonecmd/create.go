@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/standalone/discovery"
 	"github.com/skep/skep/internal/standalone/discovery/token"
 )
@@ -30,7 +31,7 @@ and change the list of engines.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return sentenceError("the `create` command takes no arguments. See 'skep create --help'.")
+				return command.Usagef("the `create` command takes no arguments. See 'skep create --help'.")
 			}
 			kvs, err := parseOpts("--discovery-opt", opts)
 			if err != nil {

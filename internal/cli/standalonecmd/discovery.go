@@ -16,14 +16,14 @@ func discoveryArg(verb string, args []string, getenv func(string) string) (strin
 		if url := command.FirstEnv(getenv, "SKEP_DISCOVERY", "SWARM_DISCOVERY"); url != "" {
 			return url, nil
 		}
-		return "", sentenceError(required)
+		return "", command.Usagef("%s", required)
 	case 1:
 		if args[0] == "" {
-			return "", sentenceError(required)
+			return "", command.Usagef("%s", required)
 		}
 		return args[0], nil
 	default:
-		return "", sentenceError(fmt.Sprintf("%s It takes one argument, not %d.", required, len(args)))
+		return "", command.Usagef("%s It takes one argument, not %d.", required, len(args))
 	}
 }
 
@@ -34,7 +34,7 @@ func parseOpts(flag string, kvs []string) (map[string]string, error) {
 	for _, kv := range kvs {
 		key, value, found := strings.Cut(kv, "=")
 		if !found || key == "" {
-			return nil, fmt.Errorf("%s must contain key=value strings", flag)
+			return nil, command.Usagef("%s must contain key=value strings", flag)
 		}
 		opts[key] = value
 	}

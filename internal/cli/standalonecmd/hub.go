@@ -1,7 +1,6 @@
 package standalonecmd
 
 import (
-	"errors"
 	"os"
 	"os/signal"
 	"syscall"
@@ -32,7 +31,7 @@ over a network needs TLS.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cfg.Rate <= 0 || cfg.Limits.Clusters <= 0 || cfg.Limits.PerCluster <= 0 || cfg.Limits.Addresses <= 0 || cfg.Limits.Unused <= 0 {
-				return errors.New("--rate, --max-clusters, --max-addresses, --max-total and --forget must be larger than zero")
+				return command.Usagef("--rate, --max-clusters, --max-addresses, --max-total and --forget must be larger than zero")
 			}
 			logger, err := command.NewLogger(cmd)
 			if err != nil {

@@ -97,19 +97,19 @@ func (f *joinFlags) joining(args []string, getenv func(string) string, logger *s
 		return nil, err
 	}
 	if j.delay, err = time.ParseDuration(f.delay); err != nil {
-		return nil, fmt.Errorf("invalid --delay: %w", err)
+		return nil, command.Usagef("invalid --delay: %w", err)
 	}
 	if j.delay < 0 {
-		return nil, errors.New("--delay should not be a negative number")
+		return nil, command.Usagef("--delay should not be a negative number")
 	}
 	if j.heartbeat, err = parseHeartbeat(f.heartbeat); err != nil {
 		return nil, err
 	}
 	if j.ttl, err = time.ParseDuration(f.ttl); err != nil {
-		return nil, fmt.Errorf("invalid --ttl: %w", err)
+		return nil, command.Usagef("invalid --ttl: %w", err)
 	}
 	if j.ttl <= j.heartbeat {
-		return nil, errors.New("--ttl must be strictly superior to the heartbeat value")
+		return nil, command.Usagef("--ttl must be strictly superior to the heartbeat value")
 	}
 	kvs, err := parseOpts("--discovery-opt", f.opts)
 	if err != nil {
@@ -127,9 +127,9 @@ func advertised(addr string, getenv func(string) string, missing string) (string
 	}
 	switch {
 	case addr == "":
-		return "", errors.New(missing)
+		return "", command.Usagef("%s", missing)
 	case !isHostPort(addr):
-		return "", errors.New("--advertise should be of the form ip:port or hostname:port")
+		return "", command.Usagef("--advertise should be of the form ip:port or hostname:port")
 	}
 	return addr, nil
 }
@@ -149,10 +149,10 @@ func isHostPort(addr string) bool {
 func parseHeartbeat(text string) (time.Duration, error) {
 	heartbeat, err := time.ParseDuration(text)
 	if err != nil {
-		return 0, fmt.Errorf("invalid --heartbeat: %w", err)
+		return 0, command.Usagef("invalid --heartbeat: %w", err)
 	}
 	if heartbeat < time.Second {
-		return 0, errors.New("--heartbeat should be at least one second")
+		return 0, command.Usagef("--heartbeat should be at least one second")
 	}
 	return heartbeat, nil
 }

@@ -2,13 +2,13 @@ package standalonecmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/standalone/discovery"
 	"github.com/skep/skep/internal/standalone/discovery/backends"
 )
@@ -17,6 +17,7 @@ func newListCommand() *cobra.Command {
 	var (
 		timeout string
 		opts    []string
+		asJSON  bool
 	)
 	cmd := &cobra.Command{
 		Use:     "list [OPTIONS] [DISCOVERY]",
@@ -39,10 +40,10 @@ SKEP_DISCOVERY, then SWARM_DISCOVERY. The command does not contact the engines.`
 			}
 			limit, err := time.ParseDuration(timeout)
 			if err != nil {
-				return fmt.Errorf("invalid --timeout: %w", err)
+				return command.Usagef("invalid --timeout: %w", err)
 			}
 			if limit <= 0 {
-				return errors.New("--timeout should be a positive number")
+				return command.Usagef("--timeout should be a positive number")
 			}
 			kvs, err := parseOpts("--discovery-opt", opts)
 			if err != nil {
@@ -57,6 +58,9 @@ SKEP_DISCOVERY, then SWARM_DISCOVERY. The command does not contact the engines.`
 			if err != nil {
 				return err
 			}
+			if asJSON {
+				return command.PrintJSON(cmd, command.NonNil(entries))
+			}
 			for _, entry := range entries {
 				if _, err := fmt.Fprintln(cmd.OutOrStdout(), entry); err != nil {
 					return err
@@ -67,6 +71,7 @@ SKEP_DISCOVERY, then SWARM_DISCOVERY. The command does not contact the engines.`
 	}
 	cmd.Flags().StringVar(&timeout, "timeout", "10s", "`DURATION` to wait for the list")
 	cmd.Flags().StringArrayVar(&opts, "discovery-opt", nil, "`KEY=VALUE` option for the discovery service; can be repeated")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array")
 	return cmd
 }
 

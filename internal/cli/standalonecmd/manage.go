@@ -133,7 +133,7 @@ func (f *manageFlags) config(args []string, getenv func(string) string, logger *
 		return cfg, errors.New("max refresh interval cannot be less than min refresh interval")
 	}
 	if f.refreshRetry != 3 {
-		return cfg, errors.New("--engine-refresh-retry is deprecated. Use --engine-failure-retry")
+		return cfg, command.Usagef("--engine-refresh-retry is deprecated. Use --engine-failure-retry")
 	}
 	if f.failureRetry <= 0 {
 		return cfg, errors.New("invalid failure retry count")
@@ -185,10 +185,10 @@ func (f *manageFlags) replicated(url string, opts map[string]string, getenv func
 		return nil, err
 	}
 	if r.TTL, err = time.ParseDuration(f.replicationTTL); err != nil {
-		return nil, fmt.Errorf("invalid --replication-ttl: %w", err)
+		return nil, command.Usagef("invalid --replication-ttl: %w", err)
 	}
 	if r.TTL <= 0 {
-		return nil, errors.New("--replication-ttl should be a positive number")
+		return nil, command.Usagef("--replication-ttl should be a positive number")
 	}
 	switch scheme, _, _ := strings.Cut(url, "://"); scheme {
 	case "consul", "etcd", "zk":
@@ -253,7 +253,7 @@ func (f *manageFlags) clusterOptions(cfg *daemon.ManageConfig) (overcommit float
 				return 0, fmt.Errorf("swarm.createretry can not be negative, %d is invalid", cfg.CreateRetry)
 			}
 		default:
-			return 0, fmt.Errorf("unknown --cluster-opt %q: use swarm.overcommit or swarm.createretry", key)
+			return 0, command.Usagef("unknown --cluster-opt %q: use swarm.overcommit or swarm.createretry", key)
 		}
 	}
 	return overcommit, nil

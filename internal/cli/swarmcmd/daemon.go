@@ -166,11 +166,11 @@ func (f *daemonFlags) register(cmd *cobra.Command) {
 func (f *daemonFlags) volumeSettings() (localvolume.Settings, error) {
 	policy, err := skeplabel.ParseVolumePolicy(f.volumePolicy)
 	if err != nil {
-		return localvolume.Settings{}, fmt.Errorf("--volume-policy: %w", err)
+		return localvolume.Settings{}, command.Usagef("--volume-policy: %w", err)
 	}
 	limit, err := units.RAMInBytes(f.volumeMoveLimit)
 	if err != nil || limit < 0 {
-		return localvolume.Settings{}, fmt.Errorf("--volume-move-limit: want a size such as 500MiB or 10GiB, not %q",
+		return localvolume.Settings{}, command.Usagef("--volume-move-limit: want a size such as 500MiB or 10GiB, not %q",
 			f.volumeMoveLimit)
 	}
 	return localvolume.Settings{Policy: policy, MoveLimit: limit}, nil
@@ -183,11 +183,11 @@ func (f *daemonFlags) imageGCThreshold() (int, error) {
 	}
 	percent, err := strconv.Atoi(strings.TrimSpace(strings.TrimSuffix(f.imageGC, "%")))
 	if err != nil || percent < 1 || percent > imagegc.MaxThreshold {
-		return 0, fmt.Errorf("--image-gc-threshold: want a whole percentage from 1%% to %d%%, such as 80%%, not %q",
+		return 0, command.Usagef("--image-gc-threshold: want a whole percentage from 1%% to %d%%, such as 80%%, not %q",
 			imagegc.MaxThreshold, f.imageGC)
 	}
 	if !strings.HasPrefix(f.engine, "unix://") {
-		return 0, fmt.Errorf("--image-gc-threshold needs an engine at a unix:// address: "+
+		return 0, command.Usagef("--image-gc-threshold needs an engine at a unix:// address: "+
 			"skep cannot measure the disk of %s", f.engine)
 	}
 	return percent, nil
@@ -216,7 +216,7 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 		return cfg, err
 	}
 	if f.hostname != "" && !validHostname.MatchString(f.hostname) {
-		return cfg, fmt.Errorf("--hostname should be a name such as db-1, of up to 64 letters, digits, dots, hyphens "+
+		return cfg, command.Usagef("--hostname should be a name such as db-1, of up to 64 letters, digits, dots, hyphens "+
 			"and underscores, not %q", f.hostname)
 	}
 	cfg.Hostname = f.hostname
@@ -237,7 +237,7 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 		ElectionTicks: f.electionTick, Strategy: f.strategy, Logger: logger,
 	}
 	if cfg.Node.RunOptions, err = runoptions.ParsePolicy(f.runOptions); err != nil {
-		return cfg, fmt.Errorf("--allow-run-options: %w", err)
+		return cfg, command.Usagef("--allow-run-options: %w", err)
 	}
 	if err := f.users.apply(&cfg); err != nil {
 		return cfg, err
@@ -261,10 +261,10 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 	// Docker Engine reads the same variable for its own swarm mode.
 	cfg.PreferLocalImages = getenv("DOCKER_SERVICE_PREFER_OFFLINE_IMAGE") == "1"
 	if f.strategy != "spread" && f.strategy != "binpack" {
-		return cfg, fmt.Errorf("--strategy should be spread or binpack, not %q", f.strategy)
+		return cfg, command.Usagef("--strategy should be spread or binpack, not %q", f.strategy)
 	}
 	if !filepath.IsAbs(f.runDir) {
-		return cfg, fmt.Errorf("--run-dir %s: use an absolute path, because the engine uses it, too", f.runDir)
+		return cfg, command.Usagef("--run-dir %s: use an absolute path, because the engine uses it, too", f.runDir)
 	}
 	if err := format.CheckDir(f.runDir, "skep run 1"); err != nil {
 		return cfg, err
@@ -283,10 +283,10 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 		cfg.Node.ControlSocket = filepath.Join(f.stateDir, command.ControlSocket)
 	}
 	if cfg.Node.Tick, err = time.ParseDuration(f.heartbeatTick); err != nil || cfg.Node.Tick < 10*time.Millisecond {
-		return cfg, fmt.Errorf("--heartbeat-tick should be a duration of at least 10ms, not %q", f.heartbeatTick)
+		return cfg, command.Usagef("--heartbeat-tick should be a duration of at least 10ms, not %q", f.heartbeatTick)
 	}
 	if f.electionTick < 3 {
-		return cfg, fmt.Errorf("--election-tick should be at least 3, not %d: a single late heartbeat would trigger an election", f.electionTick)
+		return cfg, command.Usagef("--election-tick should be at least 3, not %d: a single late heartbeat would trigger an election", f.electionTick)
 	}
 	if cfg.Node.UnlockKey, err = command.Secret("--unlock-key", f.unlockKey, f.unlockKeyFile, getenv("SKEP_UNLOCK_KEY")); err != nil {
 		return cfg, err
@@ -297,11 +297,11 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 	}
 	switch {
 	case len(f.join) > 0 && token == "":
-		return cfg, errors.New("--join needs a token: docker swarm join-token worker shows it on a manager")
+		return cfg, command.Usagef("--join needs a token: docker swarm join-token worker shows it on a manager")
 	case len(f.join) > 0:
 		cfg.Node.Join = &node.JoinRequest{RemoteAddrs: f.join, Token: token}
 	case f.token != "" || f.tokenFile != "":
-		return cfg, errors.New("--token needs the address of a manager: set it with --join")
+		return cfg, command.Usagef("--token needs the address of a manager: set it with --join")
 	}
 	return cfg, nil
 }
@@ -310,7 +310,7 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 func (f *daemonFlags) access() (engineproxy.Access, error) {
 	switch access := engineproxy.Access(f.engineAPI); {
 	case access != engineproxy.Full && access != engineproxy.Read && access != engineproxy.None:
-		return "", fmt.Errorf("--engine-api should be full, read or none, not %q", f.engineAPI)
+		return "", command.Usagef("--engine-api should be full, read or none, not %q", f.engineAPI)
 	case f.noEngineAPI:
 		return engineproxy.None, nil
 	default:

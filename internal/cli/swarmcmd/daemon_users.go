@@ -1,13 +1,12 @@
 package swarmcmd
 
 import (
-	"errors"
-	"fmt"
 	"path/filepath"
 	"strings"
 
 	"github.com/spf13/pflag"
 
+	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/daemon"
 	"github.com/skep/skep/internal/swarm/api/users"
 	"github.com/skep/skep/internal/swarm/node"
@@ -34,25 +33,25 @@ func (f *userListenFlags) apply(cfg *daemon.DaemonConfig) error {
 	listen, socket := strings.TrimPrefix(f.listen, "tcp://"), strings.TrimPrefix(f.socket, "unix://")
 	if f.listen != "" {
 		if _, err := users.SplitAddress(listen); err != nil {
-			return fmt.Errorf("--user-listen: %w", err)
+			return command.Usagef("--user-listen: %w", err)
 		}
 		if strings.HasSuffix(listen, ":"+node.DefaultPort) {
-			return fmt.Errorf("--user-listen: the port %s is for nodes: choose another, such as 2376", node.DefaultPort)
+			return command.Usagef("--user-listen: the port %s is for nodes: choose another, such as 2376", node.DefaultPort)
 		}
 	} else if len(f.hostnames) > 0 {
-		return errors.New("--user-hostname needs --user-listen")
+		return command.Usagef("--user-hostname needs --user-listen")
 	}
 	for _, name := range f.hostnames {
 		if !users.IsHost(name) {
-			return fmt.Errorf("--user-hostname: want a name or IP address without a port, not %q", name)
+			return command.Usagef("--user-hostname: want a name or IP address without a port, not %q", name)
 		}
 	}
 	if f.socket != "" && !filepath.IsAbs(socket) {
-		return fmt.Errorf("--user-socket should be an absolute path, not %q", f.socket)
+		return command.Usagef("--user-socket should be an absolute path, not %q", f.socket)
 	}
 	for _, other := range append([]string{cfg.Engine}, cfg.Hosts...) {
 		if socket != "" && sameSocket("unix://"+socket, other) {
-			return fmt.Errorf("--user-socket %s is the socket of -H or --engine: choose another path", socket)
+			return command.Usagef("--user-socket %s is the socket of -H or --engine: choose another path", socket)
 		}
 	}
 	cfg.Node.UserListen, cfg.Node.UserSocket, cfg.UserHostnames = listen, socket, f.hostnames

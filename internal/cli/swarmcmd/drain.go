@@ -55,9 +55,11 @@ A reboot needs no drain.`,
 	flags := cmd.Flags()
 	flags.BoolVar(&d.keepData, "keep-data", false, "move no data: its replicas stop, and wait until the node is active")
 	flags.BoolVar(&d.force, "force", false, "accept the loss of the majority, of a task, or of a task's directory")
+	flags.BoolVar(&d.dryRun, "dry-run", false, "only show what would happen; the exit status is 1 if the drain would be refused")
 	flags.DurationVar(&timeout, "timeout", 30*time.Minute, "`DURATION` after which the command fails")
 	flags.BoolVar(&shutdown, "shutdown", false,
 		"for init systems, without NODE: end all tasks of the node at --host until its skep restarts")
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "shutdown")
 	return cmd
 }
 
@@ -66,15 +68,15 @@ const drainPollInterval = time.Second
 
 // nodeDrain is one run of skep drain.
 type nodeDrain struct {
-	daemon          *skepclient.Client
-	name            string
-	keepData, force bool
-	out             io.Writer
+	daemon                  *skepclient.Client
+	name                    string
+	keepData, force, dryRun bool
+	out                     io.Writer
 }
 
 func (d *nodeDrain) run(ctx context.Context) error {
 	id, err := d.begin(ctx)
-	if err != nil {
+	if err != nil || d.dryRun {
 		return err
 	}
 	fmt.Fprintf(d.out, "Draining %s. To use it again: docker node update --availability active %[1]s\n", d.name)
@@ -92,7 +94,7 @@ func (d *nodeDrain) run(ctx context.Context) error {
 	return nil
 }
 
-// begin drains the node if nothing blocks that, and returns its ID.
+// begin drains the node if nothing blocks that, and returns its ID. A dry run ends after the same check.
 func (d *nodeDrain) begin(ctx context.Context) (id string, err error) {
 	found, err := d.daemon.NodeInspect(ctx, d.name, client.NodeInspectOptions{})
 	if err != nil {
@@ -103,8 +105,18 @@ func (d *nodeDrain) begin(ctx context.Context) (id string, err error) {
 	if err != nil {
 		return "", err
 	}
+	if d.dryRun && len(status.Effects) > 0 {
+		fmt.Fprintf(d.out, "In a drain of %s:%s\n", d.name, bullets(status.Effects))
+	}
 	if problems := d.problems(status.Risks, status.Immovable); problems != "" {
 		return "", fmt.Errorf("cannot drain %s, and nothing was changed:%s", d.name, problems)
+	}
+	if d.dryRun {
+		if len(status.Risks) > 0 {
+			fmt.Fprintf(d.out, "--force accepts:%s\n", bullets(status.Risks))
+		}
+		_, err := fmt.Fprintf(d.out, "%s can be drained. Nothing was changed.\n", d.name)
+		return n.ID, err
 	}
 	labels := map[string]string{}
 	maps.Copy(labels, n.Spec.Labels)

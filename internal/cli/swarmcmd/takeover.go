@@ -36,7 +36,7 @@ to go on, or run it with --back to return to Docker's managers.
 The tasks remain on Docker's engines, which are workers from then on. With --tasks, which
 you run on one machine, each task is replaced by one on a node of skep,
 and the engines leave the swarm. There is no way back from that, so the command shows its
-plan and asks before it begins, unless its input is no terminal.`,
+plan and asks before it begins. With --yes, or without a terminal, it does not ask.`,
 		Example: `  skep takeover --dry-run
   skep takeover
   skep takeover --back
@@ -48,7 +48,7 @@ plan and asks before it begins, unless its input is no terminal.`,
 				return err
 			}
 			if len(t.Remotes) > 0 && t.Token == "" {
-				return errors.New("--join needs --token-file: docker swarm join-token manager shows the token on a manager")
+				return command.Usagef("--join needs --token-file: docker swarm join-token manager shows the token on a manager")
 			}
 			t.Skep, t.Out = cmp.Or(t.Skep, os.Getenv("SKEP_HOST"), command.DefaultDaemonHost), cmd.OutOrStdout()
 			if path, ok := strings.CutPrefix(t.Engine, "unix://"); ok {
@@ -85,6 +85,7 @@ plan and asks before it begins, unless its input is no terminal.`,
 	flags.StringVar(&t.OtherPort, "other-port", "2378", "`PORT` on which skep listens while this machine's engine has the first")
 	flags.StringArrayVar(&t.Remotes, "join", nil, "`ADDRESS` of a manager, if this machine's engine is none; can be repeated")
 	flags.StringVar(&tokenFile, "token-file", "", "`FILE` with the join token for managers, if this machine's engine is none (default: $SKEP_JOIN_TOKEN)")
+	command.AddYesFlag(cmd)
 	cmd.MarkFlagsMutuallyExclusive("back", "tasks")
 	return cmd
 }

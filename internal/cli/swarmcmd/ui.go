@@ -1,7 +1,6 @@
 package swarmcmd
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -68,7 +67,7 @@ Only this machine can open the page, with the link that the command prints.`,
 func listenAddress(listen string, port uint16) (string, error) {
 	if _, _, err := net.SplitHostPort(listen); err == nil {
 		if port != 0 {
-			return "", errors.New("--listen has a port: leave out --port")
+			return "", command.Usagef("--listen has a port: leave out --port")
 		}
 		return listen, nil
 	}

@@ -24,7 +24,8 @@ func newUserCommand() *cobra.Command {
 }
 
 func newUserListCommand() *cobra.Command {
-	return command.WithClient(&cobra.Command{
+	var asJSON bool
+	cmd := command.WithClient(&cobra.Command{
 		Use:     "ls [flags]",
 		Aliases: []string{"list"},
 		Short:   "List the users with their grants",
@@ -36,8 +37,13 @@ func newUserListCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if asJSON {
+			return command.PrintJSON(cmd, command.NonNil(all))
+		}
 		return printUsers(cmd.OutOrStdout(), all, time.Now())
 	})
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array")
+	return cmd
 }
 
 func printUsers(out io.Writer, all []users.Status, now time.Time) error {
@@ -78,7 +84,7 @@ func portRanges(ports []access.PortRange) []string {
 
 func newUserRemoveCommand() *cobra.Command {
 	return command.WithClient(&cobra.Command{
-		Use:     "rm [flags] NAME...",
+		Use:     "rm [flags] USER...",
 		Aliases: []string{"remove"},
 		Short:   "Remove users and close their connections",
 		Long: `Remove users and close their connections.
@@ -106,7 +112,7 @@ docker logs -f and docker exec. The user's services keep running.`,
 // checkUserName refuses names that cannot be part of a path. The manager checks the rest.
 func checkUserName(name string) error {
 	if strings.Trim(name, ".") == "" || strings.Contains(name, "/") {
-		return fmt.Errorf("%q is not the name of a user", name)
+		return command.Usagef("%q is not the name of a user", name)
 	}
 	return nil
 }

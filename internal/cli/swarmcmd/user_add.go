@@ -31,7 +31,7 @@ type userAddFlags struct {
 func newUserAddCommand() *cobra.Command {
 	var f userAddFlags
 	cmd := command.WithClient(&cobra.Command{
-		Use:   "add [flags] NAME",
+		Use:   "add [flags] USER",
 		Short: "Add a user, and write a file for docker context import",
 		Long: `Add a user, and write a file for docker context import.
 
@@ -82,20 +82,20 @@ func (f *userAddFlags) request(name string, isGiven func(flag string) bool) (*us
 	}
 	switch {
 	case f.role == "":
-		return nil, errors.New("--role is required: viewer, deployer or admin")
+		return nil, command.Usagef("--role is required: viewer, deployer or admin")
 	case isGiven("stack") && len(f.stacks) == 0: // as from an unset variable; the default would grant more
-		return nil, errors.New("--stack needs the name of a stack")
+		return nil, command.Usagef("--stack needs the name of a stack")
 	case isGiven("expires") && f.expires == "":
-		return nil, errors.New("--expires needs a duration, such as 12h or 30d")
+		return nil, command.Usagef("--expires needs a duration, such as 12h or 30d")
 	case hasUID && f.uid == "":
-		return nil, errors.New("--uid needs the number or name of an account")
+		return nil, command.Usagef("--uid needs the number or name of an account")
 	case hasUID && (f.output != "" || f.address != ""):
-		return nil, errors.New("--output and --address are for certificates: a user with --uid needs no file")
+		return nil, command.Usagef("--output and --address are for certificates: a user with --uid needs no file")
 	}
 	for _, text := range f.ports {
 		ports, err := access.ParsePorts(text)
 		if err != nil {
-			return nil, fmt.Errorf("--ports: %w", err)
+			return nil, command.Usagef("--ports: %w", err)
 		}
 		req.Ports = append(req.Ports, ports)
 	}
@@ -119,7 +119,7 @@ func parseLifetime(text string) (time.Duration, error) {
 		lifetime = time.Duration(days) * day
 	}
 	if err != nil || lifetime < users.MinLifetime || lifetime > users.MaxLifetime {
-		return 0, fmt.Errorf("--expires: want a duration from 1s to %dd, such as 12h or 30d, not %q",
+		return 0, command.Usagef("--expires: want a duration from 1s to %dd, such as 12h or 30d, not %q",
 			users.MaxLifetime/day, text)
 	}
 	return lifetime, nil

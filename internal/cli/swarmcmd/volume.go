@@ -23,7 +23,7 @@ func newVolumeCommand() *cobra.Command {
 
 func newVolumeUseCommand() *cobra.Command {
 	return command.WithClient(&cobra.Command{
-		Use:   "use [flags] NAME NODE",
+		Use:   "use [flags] VOLUME NODE",
 		Short: "Make the copy of a volume on a node the current one",
 		Long: `Make the copy of a volume on a node the current one.
 
@@ -32,7 +32,7 @@ go back to an older copy. Tasks that mount the volume then run on NODE, which is
 hostname or an ID. No file is copied or deleted: the copy that was current stays as an
 older one. The command is refused while a task writes to that copy.
 
-NAME may be the absolute path of a directory.`,
+VOLUME may be the absolute path of a directory.`,
 		Example: `  skep volume use shop_db n2
   skep volume use /srv/uploads n2`,
 		Args: volumeFirst(2),
@@ -63,7 +63,7 @@ func useVolume(ctx context.Context, manager *skepclient.Client, name, node strin
 
 func newVolumeGiveUpCommand() *cobra.Command {
 	return command.WithClient(&cobra.Command{
-		Use:   "give-up [flags] NAME...",
+		Use:   "give-up [flags] VOLUME...",
 		Short: "Let a service start without the data of a volume",
 		Long: `Let a service start without the data of a volume.
 
@@ -72,7 +72,7 @@ node rm. The next task starts with an empty volume. No file is deleted: if the n
 returns, its copy is an older one, and skep volume use makes it current again. The
 command is refused while a task writes to the volume.
 
-NAME may be the absolute path of a directory. Its next task needs a node on which that
+VOLUME may be the absolute path of a directory. Its next task needs a node on which that
 directory is empty.`,
 		Example: `  skep volume give-up shop_db`,
 		Args:    cobra.MatchAll(cobra.MinimumNArgs(1), allVolumes),
@@ -92,7 +92,7 @@ directory is empty.`,
 func allVolumes(_ *cobra.Command, args []string) error {
 	for _, name := range args {
 		if name == "" || strings.Index(name, "/") > 0 {
-			return fmt.Errorf("%q is not the name of a volume: give the name without a node, or the absolute path of a "+
+			return command.Usagef("%q is not the name of a volume: give the name without a node, or the absolute path of a "+
 				"directory, as skep volume ls shows it", name)
 		}
 	}

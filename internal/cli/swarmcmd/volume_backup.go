@@ -21,13 +21,13 @@ import (
 func newVolumeExportCommand() *cobra.Command {
 	var output string
 	cmd := command.WithClient(&cobra.Command{
-		Use:   "export [flags] NAME...",
+		Use:   "export [flags] VOLUME...",
 		Short: "Write a consistent copy of a volume as a tar archive",
 		Long: `Write a consistent copy of a volume as a tar archive.
 
 Its service keeps running, and is frozen for a moment. The archive has what a power cut at
 that moment would have left. Several volumes of one node are copied at the same moment,
-each into a directory of its name. NAME may be the path of a directory that has a home.
+each into a directory of its name. VOLUME may be the path of a directory that has a home.
 
 If the export breaks off, the exit status is 1, and an existing --output stays as it was.`,
 		Example: `  skep volume export -o shop_data.tar shop_data
@@ -45,7 +45,7 @@ If the export breaks off, the exit status is 1, and an existing --output stays a
 		}
 		return exportTar(cmd, manager, names, output)
 	})
-	cmd.Flags().StringVarP(&output, "output", "o", "", "write to this `file` instead of the standard output")
+	cmd.Flags().StringVarP(&output, "output", "o", "", "write to this `FILE` instead of the standard output")
 	return cmd
 }
 
@@ -90,7 +90,7 @@ func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, p
 func newVolumeImportCommand() *cobra.Command {
 	var input, node string
 	cmd := command.WithClient(&cobra.Command{
-		Use:   "import [flags] NAME",
+		Use:   "import [flags] VOLUME",
 		Short: "Replace the data of a volume by a tar archive",
 		Long: `Replace the data of a volume by a tar archive.
 
@@ -99,7 +99,7 @@ and the former data stays as an older copy. No container may use the volume mean
 Tasks that wait for the volume then start.
 
 The data goes to the volume's home. If that is down, or there is none, skep chooses a node.
-NAME may be the path of a directory, which must be empty or missing on that node.`,
+VOLUME may be the path of a directory, which must be empty or missing on that node.`,
 		Example: `  skep volume import -i shop_data.tar shop_data
   restic dump latest shop_data.tar | skep volume import shop_data`,
 		Args: volumeFirst(1),
@@ -118,8 +118,8 @@ NAME may be the path of a directory, which must be empty or missing on that node
 		}
 		return importTar(cmd.Context(), manager, args[0], node, in, cmd.OutOrStdout())
 	})
-	cmd.Flags().StringVarP(&input, "input", "i", "", "read this `file` instead of the standard input")
-	cmd.Flags().StringVar(&node, "node", "", "the hostname or ID of the `node` that becomes the home")
+	cmd.Flags().StringVarP(&input, "input", "i", "", "read this `FILE` instead of the standard input")
+	cmd.Flags().StringVar(&node, "node", "", "the hostname or ID of the `NODE` that becomes the home")
 	return cmd
 }
 
@@ -151,7 +151,7 @@ func importTar(ctx context.Context, manager *skepclient.Client, name, node strin
 
 func newVolumeFailoverCommand() *cobra.Command {
 	return command.WithClient(&cobra.Command{
-		Use:   "failover [flags] NAME",
+		Use:   "failover [flags] VOLUME",
 		Short: "Continue from the standby of a volume",
 		Long: `Continue from the standby of a volume.
 

@@ -32,7 +32,7 @@ for a directory, or if the node does not report it within 10 seconds.`,
 			return err
 		}
 		if asJSON {
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(list)
+			return json.NewEncoder(cmd.OutOrStdout()).Encode(command.NonNil(list))
 		}
 		return volumetext.PrintList(cmd.OutOrStdout(), list, time.Now())
 	})

@@ -22,7 +22,7 @@ func newVolumeMoveCommand() *cobra.Command {
 	var move volumeMove
 	var cancel bool
 	cmd := command.WithClient(&cobra.Command{
-		Use:   "move [flags] NAME NODE",
+		Use:   "move [flags] VOLUME NODE",
 		Short: "Move a volume and its service to another node",
 		Long: `Move a volume and its service to another node.
 
@@ -54,7 +54,7 @@ command again to follow it.`,
 	flags := cmd.Flags()
 	flags.BoolVarP(&move.detach, "detach", "d", false, "start the move and exit")
 	flags.BoolVar(&move.replace, "replace", false, "delete the data of a volume of this name on NODE, if it has any")
-	flags.BoolVar(&cancel, "cancel", false, "undo the move of NAME that is in progress; takes no NODE")
+	flags.BoolVar(&cancel, "cancel", false, "undo the move of VOLUME that is in progress; takes no NODE")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "detach")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "replace")
 	return cmd

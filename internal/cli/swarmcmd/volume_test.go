@@ -90,7 +90,7 @@ The older copy stays on n1. To remove it: docker volume rm n1/db n1/wal
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				ctx, interrupt := context.WithTimeout(t.Context(), time.Hour)
+				ctx, interrupt := context.WithTimeout(t.Context(), managerPatience+time.Second)
 				defer interrupt()
 				var out strings.Builder
 				move := volumeMove{manager: c.script.connect(t), name: "db", node: "n2", detach: c.detach, out: &out}

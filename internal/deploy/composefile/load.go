@@ -121,19 +121,18 @@ type Outline struct {
 	Profiles map[string]string
 }
 
-// ReadOutline reads the project in the current directory. Unlike [Load], it needs none of the variables and files that
-// the services use.
-func ReadOutline(ctx context.Context, environ []string) (Outline, error) {
+// ReadOutline reads a project. Unlike [Load], it needs none of the variables and files that the services use.
+func ReadOutline(ctx context.Context, o Options) (Outline, error) {
 	return interruptible(ctx, func() (Outline, error) {
 		p := &Project{}
-		found, err := p.discover(Options{Environ: environ})
+		found, err := p.discover(o)
 		if err != nil {
 			return Outline{}, err
 		}
-		if _, err := p.scan(found, "", strings.NewReader("")); err != nil {
+		if _, err := p.scan(found, o.Name, o.Stdin); err != nil {
 			return Outline{}, err
 		}
-		outline := Outline{Name: p.defaultName, Profiles: map[string]string{}}
+		outline := Outline{Name: cmp.Or(o.Name, p.defaultName), Profiles: map[string]string{}}
 		for _, d := range p.documents {
 			for name, service := range servicesOf(d.tree) {
 				if profiles := asList(service["profiles"]); len(profiles) > 0 {

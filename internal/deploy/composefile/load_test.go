@@ -214,7 +214,7 @@ func TestReadOutline_needsNothingThatServicesUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(filepath.Join(dir, "src"))
-	if _, err := composefile.ReadOutline(t.Context(), nil); !errors.Is(err, composefile.ErrNoProject) {
+	if _, err := composefile.ReadOutline(t.Context(), composefile.Options{}); !errors.Is(err, composefile.ErrNoProject) {
 		t.Errorf("without a file: got %v", err)
 	}
 	const services = "include: [other.yaml]\nservices: {web: {image: '${IMAGE:?}', env_file: missing}}\n"
@@ -227,7 +227,7 @@ func TestReadOutline_needsNothingThatServicesUse(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, step.file), []byte(step.content), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := composefile.ReadOutline(t.Context(), nil); got.Name != step.want || err != nil {
+		if got, err := composefile.ReadOutline(t.Context(), composefile.Options{}); got.Name != step.want || err != nil {
 			t.Errorf("with %s: got %q, %v; want %q", step.file, got, err, step.want)
 		}
 	}
