@@ -98,3 +98,10 @@ func FuzzNormalise(f *testing.F) {
 		}
 	})
 }
+
+func TestNormalise_findsACommandAfterItsFlags(t *testing.T) {
+	got := flagsyntax.Normalise(newRootCommand(noEnv), []string{"-f", "a.yaml", "deploy", "-prune"})
+	if got[3] != "--prune" {
+		t.Errorf("got %q, which deploys the stack rune", got)
+	}
+}

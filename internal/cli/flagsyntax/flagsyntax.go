@@ -2,6 +2,7 @@
 package flagsyntax
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -31,6 +32,10 @@ func Normalise(root *cobra.Command, args []string) []string {
 			return append(out, args[i:]...)
 		case len(arg) < 2 || arg[0] != '-': // "-" is an argument as well
 			sub := subCommand(at, arg)
+			if sub == nil && at == root && namesCommand(root, slices.Concat(out, args[i:])) {
+				out = append(out, arg) // the value of a flag before its command, as in -f FILE deploy
+				continue
+			}
 			if sub == nil || !mayName {
 				if at == root || !allowsInterspersedFlags(at) {
 					return append(out, args[i:]...)
@@ -51,6 +56,12 @@ func Normalise(root *cobra.Command, args []string) []string {
 		}
 	}
 	return out
+}
+
+// namesCommand reports whether cobra finds a subcommand of root in args.
+func namesCommand(root *cobra.Command, args []string) bool {
+	found, _, err := root.Find(args)
+	return err == nil && found != root
 }
 
 // initFlags adds the flags that cobra would otherwise add during execution.
