@@ -69,7 +69,7 @@ func TestServe_resetsAndReportsOnlyBrokenConnections(t *testing.T) {
 	if _, err := exchange("half"); !errors.Is(err, syscall.ECONNRESET) {
 		t.Fatalf("got %v, want a reset", err)
 	}
-	if err := <-reports; !strings.Contains(err.Error(), "task db.2 has broken off") || len(reports) > 0 {
+	if err := <-reports; !strings.Contains(err.Error(), "task db.2: the connection was cut") || len(reports) > 0 {
 		t.Errorf("got the report %q, and %d more", err, len(reports))
 	}
 }

@@ -93,7 +93,7 @@ func (t Target) forward(ctx context.Context, local net.Conn) error {
 	defer remote.Close()
 	rawstream.Splice(ctx, local, local, remote, output)
 	if output.broken != nil {
-		return fmt.Errorf("a connection to task %s has broken off: %w", name, output.broken)
+		return fmt.Errorf("task %s: %w", name, output.broken)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/heartbeat"
 	"github.com/skep/skep/internal/docker/rawstream"
 )
 
@@ -120,5 +121,6 @@ func (c *streamConn) hasLostOutput(err error) bool {
 	// Engines reset the connection if a process ends with unread input. Another node's skep does not.
 	// The unix socket to the manager's own node delivers all output before a reset.
 	isTunnel := c.to.Address().Network == engine.NodeNetwork && c.RemoteAddr().Network() != "unix"
-	return isTunnel || errors.Is(err, net.ErrClosed) || !c.to.Answers()
+	_, hasHeartbeats := c.Conn.(*heartbeat.Conn) // complete output always ends with io.EOF there
+	return isTunnel || hasHeartbeats || errors.Is(err, net.ErrClosed) || !c.to.Answers()
 }
