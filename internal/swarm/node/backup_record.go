@@ -9,11 +9,10 @@ import (
 	"os"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/types/known/anypb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/resource"
 )
 
 // The last backup is recorded in one of SwarmKit's resources, which older releases keep without reading it.
@@ -57,35 +56,17 @@ func RecordBackup(ctx context.Context, controlSocket string, at time.Time) error
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
+	control := swarmv1.NewControlClient(conn)
 	for range recordAttempts {
-		err = writeBackupRecord(ctx, swarmv1.NewControlClient(conn), &anypb.Any{TypeUrl: "skep/json", Value: value})
+		var old *swarmv1.Resource
+		if old, err = resource.Find(ctx, control, backupRecord); err == nil {
+			err = resource.Replace(ctx, control, backupKind, backupRecord, old, value)
+		}
 		if err == nil {
 			return nil
 		}
 	}
 	return fmt.Errorf("record the time of the backup: %s", status.Convert(err).Message())
-}
-
-func writeBackupRecord(ctx context.Context, control swarmv1.ControlClient, payload *anypb.Any) error {
-	filters := &swarmv1.ListResourcesRequest_Filters{Names: []string{backupRecord}}
-	found, err := control.ListResources(ctx, &swarmv1.ListResourcesRequest{Filters: filters})
-	if err != nil {
-		return err
-	}
-	if old := found.GetResources(); len(old) > 0 {
-		_, err = control.UpdateResource(ctx, &swarmv1.UpdateResourceRequest{
-			ResourceId: old[0].GetId(), ResourceVersion: old[0].GetMeta().GetVersion(), Payload: payload,
-		})
-		return err
-	}
-	kind := &swarmv1.CreateExtensionRequest{Annotations: &swarmv1.Annotations{Name: backupKind}}
-	if _, err := control.CreateExtension(ctx, kind); err != nil && status.Code(err) != codes.AlreadyExists {
-		return err
-	}
-	_, err = control.CreateResource(ctx, &swarmv1.CreateResourceRequest{
-		Annotations: &swarmv1.Annotations{Name: backupRecord}, Kind: backupKind, Payload: payload,
-	})
-	return err
 }
 
 // SwarmID returns the ID of the swarm of the manager at a control socket.

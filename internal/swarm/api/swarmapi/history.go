@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
+	"github.com/skep/skep/internal/swarm/model/resource"
 )
 
 const (
@@ -139,7 +140,7 @@ func (h *stackHistory) begin(w http.ResponseWriter, r *http.Request) error {
 		Time: time.Now().UTC(), User: userName(h.ctx), Outcome: history.Unfinished,
 		Restores: given.Restores, Changes: given.Changes,
 	}}
-	if err := h.registerKind(history.Kind); err != nil {
+	if err := resource.Register(h.ctx, h.control, history.Kind); err != nil {
 		return err
 	}
 	err := h.create(record)
@@ -247,15 +248,6 @@ func (h *stackHistory) trim(current *history.Record) error {
 		}
 	}
 	return nil
-}
-
-// registerKind allows resources of a kind. The kind may exist already.
-func (h *stackHistory) registerKind(kind string) error {
-	_, err := h.control.CreateExtension(h.ctx, &swarmv1.CreateExtensionRequest{Annotations: &swarmv1.Annotations{Name: kind}})
-	if status.Code(err) == codes.AlreadyExists {
-		return nil
-	}
-	return err
 }
 
 // removeResource removes a resource, which may be gone already.

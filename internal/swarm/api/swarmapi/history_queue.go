@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/history"
+	"github.com/skep/skep/internal/swarm/model/resource"
 )
 
 // ticket is the stored form of a history.Ticket. Its order and its times come from the store, so the clocks of clients
@@ -43,7 +44,7 @@ func (t *ticket) summary() history.Ticket {
 
 // enqueue adds a ticket to the end of the stack's queue.
 func (h *stackHistory) enqueue(w http.ResponseWriter, _ *http.Request) error {
-	if err := h.registerKind(history.TicketKind); err != nil {
+	if err := resource.Register(h.ctx, h.control, history.TicketKind); err != nil {
 		return err
 	}
 	t := &ticket{User: userName(h.ctx)}

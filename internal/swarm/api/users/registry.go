@@ -12,10 +12,10 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/types/known/anypb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/model/resource"
 )
 
 // Registry has all users and their CA. It is stored as JSON in a single resource of SwarmKit, so that a new grant is
@@ -56,12 +56,12 @@ const (
 )
 
 // Decode returns the registry in a resource, or an empty one for nil.
-func Decode(resource *swarmv1.Resource) (*Registry, error) {
+func Decode(stored *swarmv1.Resource) (*Registry, error) {
 	r := new(Registry)
-	if resource == nil {
+	if stored == nil {
 		return r, nil
 	}
-	if err := json.Unmarshal(resource.GetPayload().GetValue(), r); err != nil {
+	if err := json.Unmarshal(stored.GetPayload().GetValue(), r); err != nil {
 		return nil, fmt.Errorf("decode the swarm's users: %w", err)
 	}
 	return r, nil
@@ -89,20 +89,11 @@ func (u *Record) IsExpired(now time.Time) bool { return !u.Expires.IsZero() && !
 
 // Load returns the leader's registry.
 func Load(ctx context.Context, control swarmv1.ControlClient) (*Registry, error) {
-	resource, err := find(ctx, control)
+	stored, err := resource.Find(ctx, control, ResourceName)
 	if err != nil {
 		return nil, err
 	}
-	return Decode(resource)
-}
-
-func find(ctx context.Context, control swarmv1.ControlClient) (*swarmv1.Resource, error) {
-	filters := &swarmv1.ListResourcesRequest_Filters{Names: []string{ResourceName}}
-	found, err := control.ListResources(ctx, &swarmv1.ListResourcesRequest{Filters: filters})
-	if err != nil || len(found.GetResources()) == 0 {
-		return nil, err
-	}
-	return found.GetResources()[0], nil
+	return Decode(stored)
 }
 
 // Update stores the changes that change makes to the registry, unless it returns an error. It calls change again if
@@ -117,7 +108,7 @@ func Update(ctx context.Context, control swarmv1.ControlClient, change func(*Reg
 }
 
 func updateOnce(ctx context.Context, control swarmv1.ControlClient, change func(*Registry) error) error {
-	old, err := find(ctx, control)
+	old, err := resource.Find(ctx, control, ResourceName)
 	if err != nil {
 		return err
 	}
@@ -135,19 +126,5 @@ func updateOnce(ctx context.Context, control swarmv1.ControlClient, change func(
 	if len(value) > maxSize && len(value) > len(old.GetPayload().GetValue()) {
 		return invalid("the users of a swarm and their grants can have %d bytes in all: remove some first", maxSize)
 	}
-	payload := &anypb.Any{TypeUrl: "skep/json", Value: value}
-	if old != nil {
-		_, err = control.UpdateResource(ctx, &swarmv1.UpdateResourceRequest{
-			ResourceId: old.GetId(), ResourceVersion: old.GetMeta().GetVersion(), Payload: payload,
-		})
-		return err
-	}
-	kind := &swarmv1.CreateExtensionRequest{Annotations: &swarmv1.Annotations{Name: resourceKind}}
-	if _, err := control.CreateExtension(ctx, kind); err != nil && status.Code(err) != codes.AlreadyExists {
-		return err
-	}
-	_, err = control.CreateResource(ctx, &swarmv1.CreateResourceRequest{
-		Annotations: &swarmv1.Annotations{Name: ResourceName}, Kind: resourceKind, Payload: payload,
-	})
-	return err
+	return resource.Replace(ctx, control, resourceKind, ResourceName, old, value)
 }

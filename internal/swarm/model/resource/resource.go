@@ -1,0 +1,60 @@
+// Package resource reads and writes skep's records through the leader. A record is JSON in one of SwarmKit's
+// resources, which older releases and Docker's managers keep without reading them. Errors are those of gRPC.
+package resource
+
+import (
+	"bytes"
+	"context"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/anypb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
+
+// Register allows resources of a kind. The kind may exist already.
+func Register(ctx context.Context, control swarmv1.ControlClient, kind string) error {
+	_, err := control.CreateExtension(ctx, &swarmv1.CreateExtensionRequest{Annotations: &swarmv1.Annotations{Name: kind}})
+	if status.Code(err) == codes.AlreadyExists {
+		return nil
+	}
+	return err
+}
+
+// Find returns the resource with a name, or nil.
+func Find(ctx context.Context, control swarmv1.ControlClient, name string) (*swarmv1.Resource, error) {
+	filters := &swarmv1.ListResourcesRequest_Filters{Names: []string{name}}
+	list, err := control.ListResources(ctx, &swarmv1.ListResourcesRequest{Filters: filters})
+	if len(list.GetResources()) == 0 {
+		return nil, err
+	}
+	return list.GetResources()[0], nil
+}
+
+// Replace stores value in place of old, which is a result of Find. It fails if the resource has changed since then.
+// The value nil removes the resource.
+func Replace(
+	ctx context.Context, control swarmv1.ControlClient, kind, name string, old *swarmv1.Resource, value []byte,
+) (err error) {
+	payload := &anypb.Any{TypeUrl: "skep/json", Value: value}
+	switch {
+	case bytes.Equal(value, old.GetPayload().GetValue()):
+	case value == nil:
+		_, err = control.RemoveResource(ctx, &swarmv1.RemoveResourceRequest{ResourceId: old.GetId()})
+	case old == nil:
+		// The kind is registered only after a refusal, which saves a request for all but its first resource.
+		create := &swarmv1.CreateResourceRequest{Annotations: &swarmv1.Annotations{Name: name}, Kind: kind, Payload: payload}
+		if _, err = control.CreateResource(ctx, create); status.Code(err) != codes.InvalidArgument {
+			return err
+		}
+		if err = Register(ctx, control, kind); err == nil {
+			_, err = control.CreateResource(ctx, create)
+		}
+	default:
+		_, err = control.UpdateResource(ctx, &swarmv1.UpdateResourceRequest{
+			ResourceId: old.GetId(), ResourceVersion: old.GetMeta().GetVersion(), Payload: payload,
+		})
+	}
+	return err
+}
