@@ -149,14 +149,14 @@ func (d *Deployment) upload(ctx context.Context, v plan.Volume) error {
 
 // reportNewData prints the homes that the plan could not name, such as those of the volumes that images declare.
 func (d *Deployment) reportNewData(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	now := plan.State{}
-	now.Skep = d.state.LikeCompose
-	if err := d.readVolumes(ctx, &now); err != nil {
+	if !d.state.LikeCompose {
+		return
+	}
+	volumes, err := d.api.Volumes(ctx, false)
+	if err != nil {
 		d.printf("Warning: cannot list the new data: %v", err)
 	}
-	for _, v := range now.Data {
+	for _, v := range volumes {
 		isOwn := slices.ContainsFunc(d.Plan.Services, func(s *plan.Service) bool { return slices.Contains(v.Services, s.Name) })
 		isAsPlanned := slices.ContainsFunc(d.Plan.Volumes, func(planned plan.Volume) bool {
 			return planned.Name == v.Name && (len(planned.Nodes) > 0 || slices.Contains(now.Volumes[v.Name].Nodes, planned.Planned))
