@@ -182,7 +182,7 @@ func TestImageNotice_saysWhyALocalImageIsUsed(t *testing.T) {
 		if err := e.Prepare(t.Context(), c.task, nil); err != nil {
 			t.Fatal(err)
 		}
-		if got := noticeOf(t, e, "t1"); !strings.Contains(got, want) || !extension.IsNotice(got) {
+		if got := noticeOf(t, e, "t1"); !strings.Contains(got, want) || !extension.CauseOf(&swarmv1.TaskStatus{Err: got}).GetImageNotice() {
 			t.Errorf("the notice is %q, want one with %q", got, want)
 		}
 	}

@@ -159,7 +159,7 @@ func TestNotice_namesAVolumeOfTheImageThatHasNoMount(t *testing.T) {
 			Name: swarmv1.TaskName(db), Labels: map[string]string{skeplabel.Task: db.GetId()},
 			Mounts: []map[string]string{{"Type": "volume", "Destination": row.target}},
 		})
-		if got, err := run(t, engine).Notice(t.Context(), db); extension.IsNotice(got) != row.want || err != nil {
+		if got, err := run(t, engine).Notice(t.Context(), db); extension.CauseOf(&swarmv1.TaskStatus{Err: got}).GetDataNotice() != row.want || err != nil {
 			t.Errorf("%+v: got %q, %v", row, got, err)
 		}
 	}
