@@ -42,11 +42,8 @@ type NodeGroup struct {
 
 // WaitsForNode reports whether the scheduler has found no node for a task.
 func WaitsForNode(t *model.Task) bool {
-	if t.State != "pending" || !t.Wanted() {
-		return false
-	}
 	cause := t.Cause.GetKind()
-	return cause == swarmv1.Cause_NO_SUITABLE_NODE || cause == swarmv1.Cause_WAITS_FOR_VOLUME
+	return t.Wanted() && (cause == swarmv1.Cause_NO_SUITABLE_NODE || cause == swarmv1.Cause_WAITS_FOR_VOLUME)
 }
 
 // Shortage asks the managers what the nodes lack for the first of some tasks that wait; see [WaitsForNode]. The tasks

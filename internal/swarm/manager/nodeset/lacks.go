@@ -42,7 +42,7 @@ func (s *Set) Lacks(g *Group, nodeID string) (all []fit.Lack) {
 	case platforms:
 		addIf(true, fit.Other, "a platform of its image", platform.GetOs()+"/"+platform.GetArchitecture())
 	default:
-		addIf(why != fits, fit.Other, "a node that supports its settings", extension.RefusalText(causes[why]))
+		addIf(why != fits, fit.Other, "a node that supports its settings", extension.RefusalText(why.kind()))
 	}
 	for _, p := range g.claim.Ports {
 		key, ok := hostPort(p)

@@ -9,42 +9,30 @@ import (
 	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
-// reason is the result of checking a node, in the order of the checks.
+// reason is the result of checking a node. A refusal has the number of its kind of cause.
 type reason uint8
 
 const (
 	unknown reason = iota
 	fits
-	unavailable
-	resources
-	plugins
-	runOptions
-	boundPorts
-	readSocket
-	constraints
-	socket
-	platforms
-	ports
-	replicas
-	volumes
-	reasons // number of reasons
+
+	unavailable = reason(swarmv1.Cause_NODES_UNAVAILABLE)
+	resources   = reason(swarmv1.Cause_INSUFFICIENT_RESOURCES)
+	plugins     = reason(swarmv1.Cause_MISSING_PLUGIN)
+	runOptions  = reason(swarmv1.Cause_NO_RUN_OPTIONS)
+	boundPorts  = reason(swarmv1.Cause_NO_BOUND_PORTS)
+	readSocket  = reason(swarmv1.Cause_NO_READ_SOCKET)
+	constraints = reason(swarmv1.Cause_CONSTRAINTS_NOT_MET)
+	socket      = reason(swarmv1.Cause_NO_CLUSTER_SOCKET)
+	platforms   = reason(swarmv1.Cause_UNSUPPORTED_PLATFORM)
+	ports       = reason(swarmv1.Cause_HOST_PORT_IN_USE)
+	replicas    = reason(swarmv1.Cause_MAX_REPLICAS_PER_NODE)
+	volumes     = reason(swarmv1.Cause_NO_CLUSTER_VOLUMES)
+
+	reasons = volumes + 1 // the size of a table with an entry for each reason
 )
 
-// causes maps the reasons to the causes that tasks show.
-var causes = [reasons]swarmv1.Cause_Kind{
-	unavailable: swarmv1.Cause_NODES_UNAVAILABLE,
-	resources:   swarmv1.Cause_INSUFFICIENT_RESOURCES,
-	plugins:     swarmv1.Cause_MISSING_PLUGIN,
-	runOptions:  swarmv1.Cause_NO_RUN_OPTIONS,
-	boundPorts:  swarmv1.Cause_NO_BOUND_PORTS,
-	readSocket:  swarmv1.Cause_NO_READ_SOCKET,
-	constraints: swarmv1.Cause_CONSTRAINTS_NOT_MET,
-	socket:      swarmv1.Cause_NO_CLUSTER_SOCKET,
-	platforms:   swarmv1.Cause_UNSUPPORTED_PLATFORM,
-	ports:       swarmv1.Cause_HOST_PORT_IN_USE,
-	replicas:    swarmv1.Cause_MAX_REPLICAS_PER_NODE,
-	volumes:     swarmv1.Cause_NO_CLUSTER_VOLUMES,
-}
+func (why reason) kind() swarmv1.Cause_Kind { return swarmv1.Cause_Kind(why) }
 
 // Refusal contains the number of nodes for each reason why a task cannot be placed.
 type Refusal struct {
@@ -67,15 +55,15 @@ func (r Refusal) Wait() extension.Wait {
 	var parts []string
 	var refusals []*swarmv1.Cause_Refusal
 	for _, why := range r.order() {
-		refusals = append(refusals, &swarmv1.Cause_Refusal{Kind: causes[why], Nodes: int32(r.counts[why])})
+		refusals = append(refusals, &swarmv1.Cause_Refusal{Kind: why.kind(), Nodes: int32(r.counts[why])})
 		nodes := fmt.Sprintf("%d nodes", r.counts[why])
 		if r.counts[why] == 1 {
 			nodes = "1 node"
 		}
 		if why == unavailable {
-			parts = append(parts, nodes+" "+extension.RefusalText(causes[why]))
+			parts = append(parts, nodes+" "+extension.RefusalText(why.kind()))
 		} else {
-			parts = append(parts, extension.RefusalText(causes[why])+" on "+nodes)
+			parts = append(parts, extension.RefusalText(why.kind())+" on "+nodes)
 		}
 	}
 	return extension.NoNodeWait(strings.Join(parts, "; "), "", refusals...)
@@ -102,7 +90,7 @@ func (r Refusal) order() (order []reason) {
 // Matches reports whether an earlier wait still has the most frequent reason. Its numbers of nodes may be outdated.
 func (r Refusal) Matches(earlier extension.Wait) bool {
 	if order := r.order(); len(order) > 0 {
-		isMain := func(known *swarmv1.Cause_Refusal) bool { return known.GetKind() == causes[order[0]] }
+		isMain := func(known *swarmv1.Cause_Refusal) bool { return known.GetKind() == order[0].kind() }
 		return slices.ContainsFunc(earlier.Cause.GetRefusals(), isMain)
 	}
 	return earlier.SameText(r.Wait())

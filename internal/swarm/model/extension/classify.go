@@ -113,7 +113,7 @@ func classify(state swarmv1.TaskState, message, err string) *swarmv1.Cause {
 // classifyReport returns the cause in a status that a node has written. A rejected task always gets a cause, so that
 // CauseOf never takes a node's message for that of an eviction.
 func classifyReport(state swarmv1.TaskState, message, err string) *swarmv1.Cause {
-	isAwaited := state == swarmv1.TaskState_RUNNING && message == messageAwaited
+	isAwaited := state == swarmv1.TaskState_RUNNING && message == Awaited.Message()
 	var cause *swarmv1.Cause
 	switch {
 	case isNotice(err):

@@ -1,6 +1,10 @@
 package extension
 
-import swarmv1 "github.com/skep/skep/api/swarm/v1"
+import (
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
 
 // Readiness is whether a running task can serve. Managers use it to decide when a task may replace
 // another.
@@ -16,30 +20,16 @@ const (
 	Ready
 )
 
-const (
-	messageStarted = "started"
-	messageAwaited = "started, but takes no connections on its ports yet"
-	messageReady   = "started and ready"
-)
+var readinessMessages = []string{
+	Started: "started",
+	Awaited: "started, but takes no connections on its ports yet",
+	Ready:   "started and ready",
+}
 
 // Message returns the status message of a running task with this readiness.
-func (r Readiness) Message() string {
-	switch r {
-	case Awaited:
-		return messageAwaited
-	case Ready:
-		return messageReady
-	}
-	return messageStarted
-}
+func (r Readiness) Message() string { return readinessMessages[r] }
 
 // ReadinessOf returns the readiness in the status of a running task.
 func ReadinessOf(s *swarmv1.TaskStatus) Readiness {
-	switch s.GetMessage() {
-	case messageAwaited:
-		return Awaited
-	case messageReady:
-		return Ready
-	}
-	return Started
+	return Readiness(max(slices.Index(readinessMessages, s.GetMessage()), int(Started)))
 }
