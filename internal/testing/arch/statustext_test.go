@@ -13,9 +13,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // statusText matches the fields and methods with the text of a status, as package.Type.Name.
