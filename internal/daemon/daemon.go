@@ -306,14 +306,16 @@ func openNetworks(cfg DaemonConfig) (*ingress.Ingress, *network.DataPlane) {
 func (d *nodeDaemon) engineAPI() node.EngineAPI {
 	api := node.EngineAPI{Access: string(d.cfg.EngineAPI), MovesVolumes: d.volumes.CanCopy(), Multiplexes: true}
 	if d.cfg.EngineAPI != engineproxy.None {
-		api.Serve = d.serveManagers
+		api.Serve = func(ctx context.Context, managers net.Listener) {
+			d.serveManagers(ctx, managers, d.handler.ManagerHandler(d.cfg.EngineAPI))
+		}
 	}
 	return api
 }
 
 // serveManagers serves the API that this node offers to managers, including its own.
-func (d *nodeDaemon) serveManagers(ctx context.Context, managers net.Listener) {
-	s := dockerapi.NewServer(d.handler.ManagerHandler(d.cfg.EngineAPI), d.cfg.Logger)
+func (d *nodeDaemon) serveManagers(ctx context.Context, managers net.Listener, handler http.Handler) {
+	s := dockerapi.NewServer(handler, d.cfg.Logger)
 	// A stopping node has no session any more, and managers notice that within seconds.
 	s.Grace = engineAPIGrace
 	s.Multiplexes = true
@@ -366,7 +368,7 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	running.Go(func() { d.describer.Run(serving) })
 	running.Go(func() { d.engines.Run(serving) })
 	running.Go(func() { d.volumes.Run(serving) })
-	running.Go(func() { d.serveManagers(serving, d.ownManager) })
+	running.Go(func() { d.serveManagers(serving, d.ownManager, d.handler.OwnManagerHandler(d.cfg.EngineAPI)) })
 	running.Go(func() { d.doctor.Run(serving) })
 	running.Go(func() { memtrim.Run(serving) })
 	if d.cfg.PaceGC {

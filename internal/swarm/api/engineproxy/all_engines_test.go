@@ -122,4 +122,11 @@ func TestManagerHandler_limitsAccess(t *testing.T) {
 			t.Errorf("the error doesn't mention --engine-api: %s", w.Body)
 		}
 	}
+	for path, want := range map[string]int{"/containers/a/exec": 200, "/skep/volume-data/db/export": 403} {
+		w := httptest.NewRecorder()
+		f.OwnManagerHandler(engineproxy.Read).ServeHTTP(w, httptest.NewRequest(http.MethodPost, path, http.NoBody))
+		if w.Code != want {
+			t.Errorf("POST %s of the node's own manager: got %d %s, want %d", path, w.Code, w.Body, want)
+		}
+	}
 }

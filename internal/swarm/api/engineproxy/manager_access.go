@@ -41,6 +41,20 @@ func (p *Proxy) ManagerHandler(access Access) http.Handler {
 	return mendAsPost(audited.Wrap(p.cutExecs.Wrap(taskfilter.Wrap(serve))))
 }
 
+// OwnManagerHandler is like ManagerHandler, for the manager on this node. That manager carries out the commands of
+// this machine's own users, so access does not limit its use of the engine. It still limits copies of volumes, which
+// the swarm decides on.
+func (p *Proxy) OwnManagerHandler(access Access) http.Handler {
+	limited, full := p.ManagerHandler(access), p.ManagerHandler(Full)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, volumecopy.Prefix) {
+			limited.ServeHTTP(w, r)
+		} else {
+			full.ServeHTTP(w, r)
+		}
+	})
+}
+
 func (p *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Access) error {
 	_, asked, _ := apiversion.CutPath(r.URL.Path)
 	allowed := access.permits(r, asked)
