@@ -6,7 +6,7 @@ version_schema: none
 section: admin
 maintainer: skep maintainers <root@localhost>
 description: |
-  Many Docker Engines as one
+  Run your Compose file on several machines
   skep manage puts the Docker API in front of many Docker Engines. skep daemon
   beside each engine makes a swarm that runs services.
 license: Apache-2.0

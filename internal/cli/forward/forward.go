@@ -130,7 +130,7 @@ func (t Target) tryTasks(ctx context.Context, try func(context.Context, extensio
 		case err == nil:
 			return nil
 		case errdefs.IsNotImplemented(err):
-			err = fmt.Errorf("%w; skep forward needs skep 0.3.0 or later on the manager and on the task's node", err)
+			err = fmt.Errorf("%w; skep on the task's node may need an upgrade too", err)
 		}
 		first = cmp.Or(first, err)
 	}
