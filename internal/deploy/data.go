@@ -152,11 +152,11 @@ func (d *Deployment) reportNewData(ctx context.Context) {
 	if !d.state.LikeCompose {
 		return
 	}
-	volumes, err := d.api.Volumes(ctx, false)
-	if err != nil {
+	now := plan.State{Target: d.state.Target}
+	if err := d.readVolumes(ctx, &now); err != nil {
 		d.printf("Warning: cannot list the new data: %v", err)
 	}
-	for _, v := range volumes {
+	for _, v := range now.Data {
 		isOwn := slices.ContainsFunc(d.Plan.Services, func(s *plan.Service) bool { return slices.Contains(v.Services, s.Name) })
 		isAsPlanned := slices.ContainsFunc(d.Plan.Volumes, func(planned plan.Volume) bool {
 			return planned.Name == v.Name && (len(planned.Nodes) > 0 || slices.Contains(now.Volumes[v.Name].Nodes, planned.Planned))
