@@ -20,6 +20,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 )
 
@@ -130,7 +131,7 @@ func (d *Deployment) login(ctx context.Context, image string) (string, error) {
 }
 
 func (d *Deployment) printf(format string, args ...any) {
-	fmt.Fprintln(d.cfg.Progress, plan.Printable(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(d.cfg.Progress, words.Printable(fmt.Sprintf(format, args...)))
 }
 
 func (d *Deployment) inStack() client.Filters {

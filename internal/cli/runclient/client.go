@@ -9,7 +9,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/skep/skep/internal/cli/volumetext"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
 )
@@ -168,4 +168,4 @@ func resultOf(last oneoff.Event, err error) (int, error) {
 	return *last.ExitCode, nil
 }
 
-func (c *Client) print(text string) { fmt.Fprintln(c.Err, "skep: "+volumetext.Printable(text)) }
+func (c *Client) print(text string) { fmt.Fprintln(c.Err, "skep: "+words.Printable(text)) }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/forward"
-	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/lib/words"
 )
 
 func newForwardCommand() *cobra.Command {
@@ -60,7 +60,7 @@ func runForward(cmd *cobra.Command, f *stackFlags, name, ports string) error {
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "Forwarding %s to port %d of %s. Ctrl+C ends it.\n", listener.Addr(), remote, target.Service)
 	return target.Serve(cmd.Context(), listener, func(err error) {
-		fmt.Fprintln(cmd.ErrOrStderr(), "skep: a connection has failed:", plan.Printable(err.Error()))
+		fmt.Fprintln(cmd.ErrOrStderr(), "skep: a connection has failed:", words.Printable(err.Error()))
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/deploy"
-	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/history"
 )
 
@@ -63,10 +63,10 @@ func printHistory(out io.Writer, h history.History, zone *time.Location) error {
 	for _, d := range h.Deploys {
 		var changes []string
 		for _, line := range d.Lines() {
-			changes = append(changes, plan.Printable(line))
+			changes = append(changes, words.Printable(line))
 		}
 		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", d.Number, d.Time.In(zone).Format("2006-01-02 15:04 MST"),
-			plan.Printable(d.User), d.Outcome, cmp.Or(strings.Join(changes, "\n\t\t\t\t"), "-"))
+			words.Printable(d.User), d.Outcome, cmp.Or(strings.Join(changes, "\n\t\t\t\t"), "-"))
 	}
 	if previous := h.Previous(); previous != 0 {
 		fmt.Fprintf(table, "\nskep rollback returns to deploy %d.\n", previous)

@@ -15,8 +15,8 @@ import (
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/volumetext"
-	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 )
@@ -161,7 +161,7 @@ func (p *logPrinter) printAll(lines *skepclient.Lines[swarmapi.LogLine]) error {
 		case line.Notice:
 			reported = errors.New("the log may be incomplete: see the reports above")
 			err = p.out.Flush()
-			fmt.Fprintln(p.notices, plan.Printable(line.Text))
+			fmt.Fprintln(p.notices, words.Printable(line.Text))
 		default:
 			p.print(line)
 		}
@@ -175,7 +175,7 @@ func (p *logPrinter) printAll(lines *skepclient.Lines[swarmapi.LogLine]) error {
 }
 
 func (p *logPrinter) print(line swarmapi.LogLine) {
-	name := plan.Printable(strings.TrimPrefix(line.Service, p.prefix) + "." + line.Task)
+	name := words.Printable(strings.TrimPrefix(line.Service, p.prefix) + "." + line.Task)
 	p.width = max(p.width, len(name))
 	name = fmt.Sprintf("%-*s |", p.width, name)
 	if p.colored {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/runclient"
-	"github.com/skep/skep/internal/cli/volumetext"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
 )
 
@@ -73,7 +73,7 @@ be executed, and 127 if it was not found. Flags after SERVICE belong to the comm
 
 // runFailure prints an error, and ends the program with code, or else with oneoff.ExitFailure.
 func runFailure(cmd *cobra.Command, code int, err error) error {
-	fmt.Fprintln(cmd.ErrOrStderr(), "skep: "+volumetext.Printable(err.Error()))
+	fmt.Fprintln(cmd.ErrOrStderr(), "skep: "+words.Printable(err.Error()))
 	return command.ExitError{Code: cmp.Or(code, oneoff.ExitFailure), Cause: err}
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
-	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/manager/drain"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -150,7 +150,7 @@ func (d *nodeDrain) follow(ctx context.Context, id string) (drain.Status, error)
 		}
 		for _, step := range status.Moving {
 			if !printed[step] {
-				fmt.Fprintln(d.out, "  "+volumetext.Printable(step))
+				fmt.Fprintln(d.out, "  "+words.Printable(step))
 			}
 			printed[step] = true
 		}
@@ -175,7 +175,7 @@ func (d *nodeDrain) problems(risks, data []string) (text string) {
 func bullets(items []string) string {
 	var b strings.Builder
 	for _, item := range items {
-		b.WriteString("\n- " + volumetext.Printable(item))
+		b.WriteString("\n- " + words.Printable(item))
 	}
 	return b.String()
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -113,12 +114,12 @@ func (m *volumeMove) run(ctx context.Context) error {
 	case err != nil:
 		return err
 	case moved.LastMove.Error != "":
-		return errors.New(volumetext.Printable(fmt.Sprintf("the move was undone, and %s stays on %s: %s",
+		return errors.New(words.Printable(fmt.Sprintf("the move was undone, and %s stays on %s: %s",
 			m.name, moved.LastMove.From, moved.LastMove.Error)))
 	}
 	m.printResult(moved.LastMove, started.Volumes)
 	for _, apart := range moved.Apart {
-		fmt.Fprintln(m.out, volumetext.Printable(fmt.Sprintf("Warning: service %s also needs %s, which is on %s. "+
+		fmt.Fprintln(m.out, words.Printable(fmt.Sprintf("Warning: service %s also needs %s, which is on %s. "+
 			"Move that to %s too.", apart.Service, apart.Volume, apart.Node, m.node)))
 	}
 	return nil
@@ -153,7 +154,7 @@ func (m *volumeMove) follow(ctx context.Context, id string) (*volumestatus.Volum
 }
 
 func (m *volumeMove) printResult(result *volumestatus.MoveResult, names []string) {
-	from := volumetext.Printable(result.From.String())
+	from := words.Printable(result.From.String())
 	// The command is meant to be pasted into a shell, and workers choose their hostnames.
 	ref := from
 	if strings.ContainsFunc(from, func(r rune) bool { return !strings.ContainsRune(hostnameCharacters, r) }) {

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
-	"unicode"
 
 	"github.com/docker/go-units"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -29,8 +29,8 @@ func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
 				node, size, users = nodeLabel(c.Node), sizeLabel(c.Size), slices.Concat(services, c.Containers)
 			}
 			usedBy := cmp.Or(strings.Join(users, ", "), "-")
-			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", Printable(v.Name), Printable(node), Printable(state), size,
-				Printable(usedBy))
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", words.Printable(v.Name), words.Printable(node), words.Printable(state), size,
+				words.Printable(usedBy))
 		}
 		if v.State != volumestatus.Untracked {
 			users := v.Services
@@ -40,7 +40,7 @@ func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
 			row(v.Current, volumeState(v), users)
 		}
 		if s := v.Standby; s != nil && s.Node != nil {
-			fmt.Fprintf(table, "%s\t%s\t%s\t-\t-\n", Printable(v.Name), Printable(nodeLabel(*s.Node)), standbyState(s, now))
+			fmt.Fprintf(table, "%s\t%s\t%s\t-\t-\n", words.Printable(v.Name), words.Printable(nodeLabel(*s.Node)), standbyState(s, now))
 		}
 		for _, c := range v.Copies {
 			row(c, copyState(v, c, now), c.Services)
@@ -61,7 +61,7 @@ func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
 		fmt.Fprintln(out)
 	}
 	for _, note := range notes {
-		fmt.Fprintln(out, Printable(note))
+		fmt.Fprintln(out, words.Printable(note))
 	}
 	return nil
 }
@@ -182,14 +182,4 @@ func timeAgo(then, now time.Time) string {
 		return "earlier"
 	}
 	return strings.ToLower(units.HumanDuration(now.Sub(then))) + " ago"
-}
-
-// Printable replaces control characters, with which a worker could forge rows or control the terminal.
-func Printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return '?'
-		}
-		return r
-	}, text)
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -93,7 +94,7 @@ func (m *meter) Write(data []byte) (int, error) {
 
 // Printf prints a line in place of the bar.
 func (p *Progress) Printf(format string, args ...any) {
-	p.printOnce(format, Printable(fmt.Sprintf(format, args...)))
+	p.printOnce(format, words.Printable(fmt.Sprintf(format, args...)))
 }
 
 // ShowOutage prints the first of consecutive errors.

@@ -13,6 +13,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -65,7 +66,7 @@ func (p *planner) planData() {
 	for _, d := range pieces {
 		others := slices.DeleteFunc(slices.Clone(d.Services), func(name string) bool { return p.have.Deployed[name].Name != "" })
 		if len(others) > 0 && d.isWritten && d.hasNewUser() {
-			p.warn("%s is in use outside this stack, by %s; if that is a database, remove it first", d.Name, list(others))
+			p.warn("%s is in use outside this stack, by %s; if that is a database, remove it first", d.Name, words.List(others))
 		}
 		d.Services = nil
 		for _, u := range d.users {
@@ -83,7 +84,7 @@ func (p *planner) findVolumes(users []*user) (pieces []*piece) {
 		}
 		if !p.have.Skep && len(v.Services) > 1 && p.have.Nodes > 1 {
 			p.warn("volume %s is a directory of one node: %s share its data only if constraints keep them on that node",
-				v.Name, list(v.Services))
+				v.Name, words.List(v.Services))
 		}
 		if p.have.Volumes == nil {
 			p.warn("volume %s: Docker's swarm mode starts a task on another node with an empty one", v.Name)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/mod/semver"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -70,7 +71,7 @@ func (p *planner) settle(g *group) {
 		node = chosen.Description.Hostname
 	case hasUpload || slices.ContainsFunc(g.pieces, (*piece).hasNewUser):
 		p.refuse("%s: the data must be on %s, which must be ready and active, and meet the constraints of these services",
-			list(g.names()), cmp.Or(node, "one node"))
+			words.List(g.names()), cmp.Or(node, "one node"))
 		return
 	}
 	for _, d := range g.pieces {
@@ -119,7 +120,7 @@ func (p *planner) homeOf(g *group, eligible []string) string {
 		if d.isPath() {
 			remedy = "copy it, and run skep volume use"
 		} else if pinned := g.pinnedTo(d.home); len(pinned) > 0 {
-			remedy = "run docker service update -d --constraint-rm node.hostname==" + d.home + " for " + list(pinned) +
+			remedy = "run docker service update -d --constraint-rm node.hostname==" + d.home + " for " + words.List(pinned) +
 				", and then skep volume move"
 		}
 		if d.home != "" && d.home != first.home {
@@ -183,7 +184,7 @@ func (p *planner) checkUpload(d *piece, n swarm.Node) {
 	}
 	if nodes := p.nodesWhere(d.Upload.Source, hasFiles); len(nodes) > 0 && d.Upload.Supplied == "" {
 		p.warn("%s does not get the files that %s has on %s; to use those, deploy from there",
-			d.Path, d.Upload.Source, list(nodes))
+			d.Path, d.Upload.Source, words.List(nodes))
 	}
 }
 

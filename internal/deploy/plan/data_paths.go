@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -80,7 +81,7 @@ func (p *planner) lookFor(u *user, b stack.Bind) {
 	isNew := len(p.nodesThatRan(u, b.Source)) == 0
 	if isNew && len(missing) > 0 && (u.isGlobal() || len(having) == 0) {
 		p.create(u, b.Source, missing)
-		p.warn("%s does not exist on %s; as with Compose, an empty directory is created", b.Source, list(missing))
+		p.warn("%s does not exist on %s; as with Compose, an empty directory is created", b.Source, words.List(missing))
 		return
 	}
 	// A service that runs is kept from no further node, so that it does not move when a directory happens to be empty.
@@ -90,7 +91,7 @@ func (p *planner) lookFor(u *user, b stack.Bind) {
 		mayExclude := u.hadConstraint(exclusion) || (isNew && slices.Contains(answering, node) && !u.isGlobal())
 		if mayExclude && !slices.Contains(having, node) {
 			u.constrain(exclusion)
-			p.note("service %s runs only where %s is: on %s", u.Spec.Name, b.Source, cmp.Or(list(having), "no node now"))
+			p.note("service %s runs only where %s is: on %s", u.Spec.Name, b.Source, cmp.Or(words.List(having), "no node now"))
 		}
 	}
 }
@@ -98,7 +99,7 @@ func (p *planner) lookFor(u *user, b stack.Bind) {
 // create lets the engine create a directory that some nodes lack, unless the files forbid that.
 func (p *planner) create(u *user, source string, nodes []string) {
 	if slices.ContainsFunc(u.Binds, func(b stack.Bind) bool { return b.Source == source && !b.MayCreate }) {
-		p.refuse("service %s: %s does not exist on %s, and create_host_path is false", u.Spec.Name, source, list(nodes))
+		p.refuse("service %s: %s does not exist on %s, and create_host_path is false", u.Spec.Name, source, words.List(nodes))
 	}
 	u.createPath(source)
 }
@@ -145,18 +146,18 @@ func (p *planner) locate(d *piece, eligible []string) {
 		d.home, d.Nodes = ran[0], ran
 		if len(ran) > 1 {
 			p.warn("%s has different data on %s, where its tasks run; to end that, stop them, merge the files, "+
-				"and run skep volume use %[1]s NODE", d.Name, list(ran))
+				"and run skep volume use %[1]s NODE", d.Name, words.List(ran))
 		}
 	case len(having) == 1:
 		d.home = having[0]
 	case slices.Contains(having, p.have.Here.Node):
 		d.home = p.have.Here.Node
-		p.warn("%s has files on %s; the stack gets those of this machine, %s", d.Name, list(having), d.home)
+		p.warn("%s has files on %s; the stack gets those of this machine, %s", d.Name, words.List(having), d.home)
 	case len(having) > 1:
-		p.refuse("%s has files on %s; choose the current ones: skep volume use %[1]s NODE", d.Name, list(having))
+		p.refuse("%s has files on %s; choose the current ones: skep volume use %[1]s NODE", d.Name, words.List(having))
 	case len(silent) > 0:
 		p.refuse("%s may have data on %s, which cannot be asked; wait, or create it on another node and run "+
-			"skep volume use %[1]s NODE", d.Name, list(silent))
+			"skep volume use %[1]s NODE", d.Name, words.List(silent))
 	}
 }
 
@@ -186,7 +187,7 @@ func (p *planner) settlePath(d *piece, node string) {
 		d.Nodes = []string{node}
 	case len(elsewhere) > 0 && d.State != localvolume.GivenUp:
 		p.refuse("%s has files on %s, but its services must run on %s; copy it there, or create it there to start empty",
-			d.Name, list(elsewhere), node)
+			d.Name, words.List(elsewhere), node)
 	default:
 		d.Planned = node
 		for _, u := range d.users {

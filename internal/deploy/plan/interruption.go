@@ -9,6 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -27,7 +28,7 @@ func (p *planner) noteInterruptions() {
 		if left := p.abandonedNetworks(want.Spec, s.Old); len(left) > 0 && p.runningReplicas(s.Old) > 0 {
 			s.Interrupts = true
 			p.note("service %s is interrupted: its new tasks do not reach old ones in %s. To prevent that, "+
-				"deploy once with both the old and the new networks", s.Name, list(left))
+				"deploy once with both the old and the new networks", s.Name, words.List(left))
 		}
 		if text := p.interruption(want.Spec, s.Old); text != "" {
 			s.Interrupts = true
@@ -96,7 +97,7 @@ func (p *planner) adviseStartFirst(spec swarm.ServiceSpec, old *swarmv1.Service)
 	if len(data) == 0 {
 		return "its old task stops first. If two of its tasks may run at once, set " + order
 	}
-	cause := "its old task stops first, so that only one writes to " + list(data)
+	cause := "its old task stops first, so that only one writes to " + words.List(data)
 	const condition = ". A database needs that, also SQLite. Only if two tasks may share all these files, such as uploads, "
 	lines := "set " + order + " and " + skeplabel.SharedData + `: "true" in deploy.labels`
 	s.Spec.Annotations.Labels[skeplabel.SharedData] = "true"

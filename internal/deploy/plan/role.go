@@ -10,6 +10,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -62,7 +63,7 @@ func (p *planner) checkNewSpec(s *Service, facts access.Facts) error {
 	for _, want := range p.want.Services {
 		if u := p.have.User; want.Spec.Name == s.Name && len(want.RunKeys) > 0 {
 			return access.Denied("user %s with the role %s may not use %s (the label %s): ask an admin",
-				u.Name, u.Role, list(want.RunKeys), skeplabel.Run)
+				u.Name, u.Role, words.List(want.RunKeys), skeplabel.Run)
 		}
 	}
 	return p.checkSpec(s.Spec, facts)

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/docker/go-units"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -17,11 +17,11 @@ import (
 func (p *Plan) String() string {
 	var text strings.Builder
 	line := func(first, format string, args ...any) {
-		fmt.Fprintf(&text, "  %-7s %s\n", first, Printable(fmt.Sprintf(format, args...)))
+		fmt.Fprintf(&text, "  %-7s %s\n", first, words.Printable(fmt.Sprintf(format, args...)))
 	}
 	waiting := map[string][]string{} // the services that are named already, by node
 	for _, v := range p.Volumes {
-		node := v.Planned + list(v.Nodes)
+		node := v.Planned + words.List(v.Nodes)
 		v.Services = slices.DeleteFunc(slices.Clone(v.Services), func(s string) bool { return slices.Contains(waiting[node], s) })
 		waiting[node] = append(waiting[node], v.Services...)
 		kind := "volume"
@@ -75,7 +75,7 @@ func (v Volume) String() string {
 	} else if len(names) > most {
 		names = append(slices.Clone(names[:most-1]), fmt.Sprintf("%d more", len(names)-most+1))
 	}
-	text, node := v.Title()+" is on "+list(v.Nodes), list(v.Nodes)
+	text, node := v.Title()+" is on "+words.List(v.Nodes), words.List(v.Nodes)
 	switch {
 	case v.State == localvolume.GivenUp:
 		return v.Title() + " was given up or removed, and " + v.start() + "; skep volume ls has its older copies"
@@ -93,7 +93,7 @@ func (v Volume) String() string {
 	if len(names) == 0 {
 		return text
 	}
-	return fmt.Sprintf("%s; without %s, %s %s", text, node, list(names), verb)
+	return fmt.Sprintf("%s; without %s, %s %s", text, node, words.List(names), verb)
 }
 
 // start says how new data begins.
@@ -115,7 +115,7 @@ func (s *Service) summary() string {
 	}
 	switch {
 	case s.Action == Create && len(s.After) > 0:
-		return fmt.Sprintf("%s (%s), after %s", name, s.Spec.TaskTemplate.ContainerSpec.Image, list(s.After))
+		return fmt.Sprintf("%s (%s), after %s", name, s.Spec.TaskTemplate.ContainerSpec.Image, words.List(s.After))
 	case s.Action == Create:
 		return fmt.Sprintf("%s (%s)", name, s.Spec.TaskTemplate.ContainerSpec.Image)
 	case s.Action == Keep, s.Action == Remove:
@@ -157,21 +157,4 @@ func (f Field) String() string {
 		return fmt.Sprintf("~ %s: %s", f.Path, hidden)
 	}
 	return fmt.Sprintf("~ %s: %s -> %s", f.Path, f.From, f.To)
-}
-
-// Printable replaces the control characters of a line, which a terminal would obey.
-func Printable(line string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) && r != '\t' {
-			return ' '
-		}
-		return r
-	}, line)
-}
-
-func list(names []string) string {
-	if len(names) < 2 {
-		return strings.Join(names, "")
-	}
-	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
 }

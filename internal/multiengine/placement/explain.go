@@ -6,7 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/skep/skep/internal/lib/words"
 )
 
 const (
@@ -50,7 +51,7 @@ func (e *UnplaceableError) Error() string {
 	var b strings.Builder
 	b.WriteString(e.Summary)
 	for _, line := range e.Conditions {
-		b.WriteString("\n[" + clip(line, maxCondition) + "]")
+		b.WriteString("\n[" + words.Shorten(line, maxCondition) + "]")
 	}
 	if e.Shortage != "" {
 		b.WriteString("\n" + e.Shortage)
@@ -71,14 +72,7 @@ func (e *UnplaceableError) Error() string {
 }
 
 func (r Reason) String() string {
-	return plural(r.Nodes, "node") + ": " + r.Text
-}
-
-func plural(n int, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return strconv.Itoa(n) + " " + thing + "s"
+	return words.Count(r.Nodes, "node") + ": " + r.Text
 }
 
 // explain filters the nodes again, after all of them were rejected, and collects the reasons.
@@ -128,18 +122,6 @@ func byFrequency(counts map[string]int) []Reason {
 }
 
 // truncate shortens a value from the user for a reason.
-func truncate(s string) string { return clip(s, maxShown) }
+func truncate(s string) string { return words.Shorten(s, maxShown) }
 
 func quoted(s string) string { return strconv.Quote(truncate(s)) }
-
-// clip shortens s to at most limit bytes, without splitting a character, and appends an ellipsis
-// if it was longer.
-func clip(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	for limit > 0 && !utf8.RuneStart(s[limit]) {
-		limit--
-	}
-	return s[:limit] + "…"
-}

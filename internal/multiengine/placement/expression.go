@@ -3,6 +3,8 @@ package placement
 import (
 	"regexp"
 	"strings"
+
+	"github.com/skep/skep/internal/lib/words"
 )
 
 // Operator compares the values of a node with the value of an expression.
@@ -87,13 +89,13 @@ func splitExpression(s string) (Expression, error) {
 		key, value, ok = strings.Cut(s, NotEqual.String())
 	}
 	if !ok {
-		return Expression{}, invalid(s, "One of operator ==, != is expected: write KEY==VALUE or KEY!=VALUE, with ~ after the operator if it is only a preference, instead of '"+clip(s, 100)+"'")
+		return Expression{}, invalid(s, "One of operator ==, != is expected: write KEY==VALUE or KEY!=VALUE, with ~ after the operator if it is only a preference, instead of '"+words.Shorten(s, 100)+"'")
 	}
 	if !keyShape.MatchString(key) {
-		return Expression{}, invalid(s, "Key '"+clip(key, 100)+"' is invalid: write a letter or _ first and then letters, digits, -, _ and . only, as in rack"+e.Operator.String()+"a")
+		return Expression{}, invalid(s, "Key '"+words.Shorten(key, 100)+"' is invalid: write a letter or _ first and then letters, digits, -, _ and . only, as in rack"+e.Operator.String()+"a")
 	}
 	if !valueShape.MatchString(value) {
-		return Expression{}, invalid(s, "Value '"+clip(value, 100)+"' is invalid: write at least one character, and only letters, digits, spaces and : - _ . * / ( ) ? + [ ] \\ ^ $ | @ after the operator and its optional ~")
+		return Expression{}, invalid(s, "Value '"+words.Shorten(value, 100)+"' is invalid: write at least one character, and only letters, digits, spaces and : - _ . * / ( ) ? + [ ] \\ ^ $ | @ after the operator and its optional ~")
 	}
 	e.Key = key
 	e.Value, e.Soft = strings.CutPrefix(value, "~")
@@ -144,5 +146,5 @@ func invalid(expression, text string) error {
 }
 
 func badRegexp(e Expression, err error) error {
-	return invalid(e.String(), "Value '"+clip(e.Value, 100)+"' is invalid: "+clip(err.Error(), 100)+"; write a Go regular expression between the slashes, as in node==/web-[12]/")
+	return invalid(e.String(), "Value '"+words.Shorten(e.Value, 100)+"' is invalid: "+words.Shorten(err.Error(), 100)+"; write a Go regular expression between the slashes, as in node==/web-[12]/")
 }

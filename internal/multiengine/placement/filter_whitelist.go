@@ -3,6 +3,8 @@ package placement
 import (
 	"slices"
 	"strings"
+
+	"github.com/skep/skep/internal/lib/words"
 )
 
 // whitelistFilter selects nodes that are in every whitelist.
@@ -38,11 +40,11 @@ func ParseWhitelist(s string) ([]string, error) {
 		return nil, err
 	}
 	if e.Operator != Equal || e.Soft || strings.ContainsAny(e.Value, "*/") {
-		return nil, invalid(s, "Whitelist '"+clip(s, 100)+"' is invalid: write node==NAME|NAME with whole names; to exclude or to prefer nodes, or to use a pattern, write a constraint such as node!=NAME, node==~NAME or node==web-*")
+		return nil, invalid(s, "Whitelist '"+words.Shorten(s, 100)+"' is invalid: write node==NAME|NAME with whole names; to exclude or to prefer nodes, or to use a pattern, write a constraint such as node!=NAME, node==~NAME or node==web-*")
 	}
 	names := slices.DeleteFunc(strings.Split(e.Value, "|"), func(name string) bool { return name == "" })
 	if len(names) == 0 {
-		return nil, invalid(s, "Value '"+clip(e.Value, 100)+"' is invalid: write the name of at least one node, as in node==node-1|node-2")
+		return nil, invalid(s, "Value '"+words.Shorten(e.Value, 100)+"' is invalid: write the name of at least one node, as in node==node-1|node-2")
 	}
 	return names, nil
 }

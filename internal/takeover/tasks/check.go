@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/lib/words"
 )
 
 // Preview says what Move would do.
@@ -59,7 +61,7 @@ func describe(s *state, o Options) string {
 	}
 
 	var b strings.Builder
-	fmt.Fprintf(&b, "The engines have %s. Steps:\n", count(total, "task"))
+	fmt.Fprintf(&b, "The engines have %s. Steps:\n", words.Count(total, "task"))
 	number := 0
 	add := func(format, separator string, names []string) {
 		if len(names) > 0 {
@@ -72,7 +74,7 @@ func describe(s *state, o Options) string {
 	add("extend these networks to skep's nodes, each with a new subnet that will replace its present one: %s",
 		", ", networks)
 	add("pause the engines of %s, and let skep's nodes there take tasks", ", ", machines)
-	add("replace the tasks of these services in this order, "+count(max(o.AtOnce, 1), "service")+" at a time:%s",
+	add("replace the tasks of these services in this order, "+words.Count(max(o.AtOnce, 1), "service")+" at a time:%s",
 		"", replicated)
 	add("wait for the end of these jobs: %s", ", ", jobs)
 	add("end the engines' tasks of these global services, which run twice on each machine until then: %s", ", ", global)
@@ -114,7 +116,7 @@ func mayFinish(s swarm.Service) bool {
 
 // describeService says what the users of a service notice while its tasks are replaced.
 func describeService(s swarm.Service, tasks int) string {
-	text := s.Spec.Name + ": " + count(tasks, "task")
+	text := s.Spec.Name + ": " + words.Count(tasks, "task")
 	parallelism, startsFirst := uint64(1), false
 	if u := s.Spec.UpdateConfig; u != nil {
 		parallelism, startsFirst = u.Parallelism, u.Order == swarm.UpdateOrderStartFirst
@@ -133,12 +135,4 @@ func describeService(s swarm.Service, tasks int) string {
 		text += "; its published ports refuse connections while its last old task stops"
 	}
 	return text
-}
-
-// count returns a number with its noun, such as "1 task" or "2 tasks".
-func count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprint(n, " ", noun)
 }

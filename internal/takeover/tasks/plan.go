@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/takeover/loop"
 )
@@ -122,7 +123,7 @@ func updateServices(s *state, o Options) ([]loop.Step, error) {
 				"correct the service, and continue the move", service.Spec.Name, service.UpdateStatus.Message)
 		case isOutdated(service, all):
 			updating++
-			wait = loop.Wait("service %s has %s on engines", service.Spec.Name, count(len(all), "task"))
+			wait = loop.Wait("service %s has %s on engines", service.Spec.Name, words.Count(len(all), "task"))
 			if why := s.waiting[service.ID]; why != "" {
 				wait = loop.Wait("service %s waits: %s", service.Spec.Name, why)
 			}
@@ -192,7 +193,7 @@ func removeEngines(s *state) (steps []loop.Step) {
 			return []loop.Step{s.updateNode(e, e.Spec, engineName(e)+" is drained")}
 		}
 		if left := s.on(e.ID); len(left) > 0 && e.Status.State != swarm.NodeStateDown {
-			return loop.Wait("waiting for the end of %s on %s", count(len(left), "task"), engineName(e))
+			return loop.Wait("waiting for the end of %s on %s", words.Count(len(left), "task"), engineName(e))
 		}
 	}
 	for _, e := range s.engines {

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/manager/drain"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -40,7 +41,7 @@ func drainNode(ctx context.Context, t *target) (*plan, error) {
 		p.Effects = append(p.Effects, effect+".")
 	}
 	if alone := containersOutside(t.view, seen); alone > 0 {
-		p.Effects = append(p.Effects, count(alone, "container")+" outside of services "+choose(alone, "keeps", "keep")+" running.")
+		p.Effects = append(p.Effects, words.Count(alone, "container")+" outside of services "+choose(alone, "keeps", "keep")+" running.")
 	}
 	requireConsent(p, &n.Spec, status)
 	if status.Effects == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/url"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -33,13 +34,13 @@ func runJob(ctx context.Context, t *target) (*plan, error) {
 		}
 	default:
 		n := int(*replicasOf(&s.Spec))
-		p.Effects = []string{count(n, "task") + choose(n, " runs.", " run.")}
+		p.Effects = []string{words.Count(n, "task") + choose(n, " runs.", " run.")}
 	}
 	if hasSchedule(t.view, &s.Spec) {
 		p.Effects = append(p.Effects, "Its schedule stays: "+s.Spec.Labels[skeplabel.Schedule])
 	}
 	if n := activeTasks(t.view, s.ID); n > 0 {
-		tasks := count(n, "task") + choose(n, " is", " are")
+		tasks := words.Count(n, "task") + choose(n, " is", " are")
 		p.Warn = []string{"The present run has not ended: its " + tasks + " stopped."}
 	}
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) { return t.edit(ctx, s, changes) }

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -159,7 +160,7 @@ func (t *target) resourceRisks(ctx context.Context, nodes []*model.Node, service
 		risks = append(risks, "The managers cannot be asked whether the tasks would fit: "+sentenceOf(err))
 	}
 	if answer.Waiting > 0 {
-		risks = append(risks, "With these reservations, "+count(answer.Waiting, "task")+" would find no node and wait.")
+		risks = append(risks, "With these reservations, "+words.Count(answer.Waiting, "task")+" would find no node and wait.")
 	}
 	small := slices.DeleteFunc(slices.Clone(nodes), func(n *model.Node) bool {
 		return n.CPUs == 0 || n.CPUs >= float64(next.cpuLimit)/1e9

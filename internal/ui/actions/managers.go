@@ -6,6 +6,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/lib/words"
 )
 
 func promoteNode(ctx context.Context, t *target) (*plan, error) {
@@ -88,7 +90,7 @@ func majority(managers int) int { return managers/2 + 1 }
 // majorityText says how many managers may fail.
 func majorityText(managers int) string {
 	spare := managers - majority(managers)
-	text := fmt.Sprintf("The swarm will have %s, and %d must work for changes: ", count(managers, "manager"), majority(managers))
+	text := fmt.Sprintf("The swarm will have %s, and %d must work for changes: ", words.Count(managers, "manager"), majority(managers))
 	if spare == 0 {
 		return text + "none may fail."
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -99,7 +100,7 @@ func pauseNode(ctx context.Context, t *target) (*plan, error) {
 	}
 	p.Effects = []string{seen.Name + " gets no new tasks until it is activated again."}
 	if running := len(activeNames(seen)); running > 0 {
-		p.Effects = append(p.Effects, "Its "+count(running, "task")+choose(running, " keeps", " keep")+" running.")
+		p.Effects = append(p.Effects, "Its "+words.Count(running, "task")+choose(running, " keeps", " keep")+" running.")
 	}
 	if names := currentVolumes(t.view, n.ID); len(names) > 0 {
 		p.Warn = []string{"New tasks that need the data here wait until " + seen.Name + " is active again: " + list(names) + "."}

@@ -7,8 +7,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"strings"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -99,14 +99,6 @@ func fingerprint(spec any) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// count returns a number with its noun: "1 task", "2 tasks".
-func count[N int | uint64](n N, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
 // maxListed is how many names a sentence lists.
 const maxListed = 8
 
@@ -115,10 +107,7 @@ func list(names []string) string {
 	if len(names) > maxListed {
 		names = append(names[:maxListed:maxListed], fmt.Sprintf("%d more", len(names)-maxListed))
 	}
-	if len(names) < 2 {
-		return strings.Join(names, "")
-	}
-	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
+	return words.List(names)
 }
 
 // choose returns one if n is 1, and otherwise many.

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/ui/model"
@@ -49,7 +50,7 @@ func scaleService(ctx context.Context, t *target) (*plan, error) {
 		return p, nil
 	}
 	p.Effects = []string{
-		s.Spec.Name + " has " + count(*replicas, "replica") + " now.", t.roomText(ctx, s.ID),
+		s.Spec.Name + " has " + words.Count(*replicas, "replica") + " now.", t.roomText(ctx, s.ID),
 		"If you choose fewer, the surplus tasks stop.",
 	}
 	value := strconv.FormatUint(*replicas, 10)
@@ -154,7 +155,7 @@ func removeService(ctx context.Context, t *target) (*plan, error) {
 	}
 	p := &plan{Title: "Remove " + s.Spec.Name, Button: "Remove", State: fingerprint(s.Spec), removes: true}
 	if n := tasksOf(t.view, s); n > 0 {
-		p.Effects = []string{"Its " + count(n, "task") + choose(n, " stops", " stop") + ". The containers and their logs are removed."}
+		p.Effects = []string{"Its " + words.Count(n, "task") + choose(n, " stops", " stop") + ". The containers and their logs are removed."}
 	} else {
 		p.Effects = []string{"It has no tasks that could stop."}
 	}

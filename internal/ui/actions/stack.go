@@ -13,6 +13,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/words"
 )
 
 // networkRemovalTime is how long the networks of a stack may stay in use while its tasks stop.
@@ -49,7 +50,7 @@ func removeStack(ctx context.Context, t *target) (*plan, error) {
 	p.State = fingerprint(slices.Sorted(slices.Values(ids)))
 	for _, kind := range []string{"service", "secret", "config", "network"} {
 		if all := slices.Sorted(slices.Values(names[kind])); len(all) > 0 {
-			p.Effects = append(p.Effects, count(len(all), kind)+choose(len(all), " is", " are")+" removed: "+list(all)+".")
+			p.Effects = append(p.Effects, words.Count(len(all), kind)+choose(len(all), " is", " are")+" removed: "+list(all)+".")
 		}
 	}
 	if slices.Sort(ports); len(ports) > 0 {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -59,7 +60,7 @@ func explainLabel(name, value string, spec *swarmv1.ServiceSpec) string {
 		return explainAutoscale(skeplabel.AutoscaleOf(spec))
 	case skeplabel.Rebalance:
 		n := skeplabel.RebalanceOf(spec)
-		return when(n > 0, "When a node joins or comes back, tasks move to it, "+count(n, "task")+" at a time.")
+		return when(n > 0, "When a node joins or comes back, tasks move to it, "+words.Count(n, "task")+" at a time.")
 	case skeplabel.Drain:
 		if d := skeplabel.DrainOf(a); d != nil {
 			return "Before a task stops, it keeps running for " + d.String() + " without new connections."

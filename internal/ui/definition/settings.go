@@ -7,13 +7,13 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/docker/go-units"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/words"
 )
 
 // Group is the settings of one subject.
@@ -148,7 +148,7 @@ func (s settings) healthCheck(h *swarmv1.HealthConfig) []Row {
 	}
 	timing := []string{
 		duration("every %s", h.GetInterval()), duration("for at most %s", h.GetTimeout()),
-		when(h.GetRetries() > 0, "unhealthy after "+count(int(h.GetRetries()), "failure")+" in a row"),
+		when(h.GetRetries() > 0, "unhealthy after "+words.Count(int(h.GetRetries()), "failure")+" in a row"),
 		duration("failures in the first %s do not count", h.GetStartPeriod()),
 		duration("every %s during the start", h.GetStartInterval()),
 	}
@@ -218,7 +218,7 @@ func placement(p *swarmv1.Placement) []Row {
 	most := int(p.GetMaxReplicas())
 	return []Row{
 		literal("Constraints", p.GetConstraints()...).or("None."), spread,
-		{Name: "On each node", Words: when(most > 0, "At most "+count(most, "task")+".")},
+		{Name: "On each node", Words: when(most > 0, "At most "+words.Count(most, "task")+".")},
 		{Name: "Platforms", Words: platformsText(p.GetPlatforms())},
 	}
 }
@@ -253,7 +253,7 @@ func (s settings) updateText(c *swarmv1.UpdateConfig) string {
 	}
 	pace := "all tasks at once"
 	if n := int(c.GetParallelism()); n > 0 {
-		pace = list(count(n, "task")+" at a time", duration("%s apart", c.GetDelay()))
+		pace = list(words.Count(n, "task")+" at a time", duration("%s apart", c.GetDelay()))
 	}
 	order := "the old one stops first"
 	if c.GetOrder() == swarmv1.UpdateConfig_START_FIRST {
@@ -285,7 +285,7 @@ func (s settings) restartText() string {
 	case r.GetCondition() == swarmv1.RestartPolicy_ON_FAILURE, isJob:
 		condition = "when a task fails"
 	}
-	attempts := "at most " + count(int(r.GetMaxAttempts()), "time") + duration(" in %s", r.GetWindow())
+	attempts := "at most " + words.Count(int(r.GetMaxAttempts()), "time") + duration(" in %s", r.GetWindow())
 	return sentence(condition, duration("after %s", r.GetDelay()), when(r.GetMaxAttempts() > 0, attempts))
 }
 
@@ -316,8 +316,6 @@ func sentence(parts ...string) string {
 	}
 	return strings.ToUpper(text[:1]) + text[1:] + "."
 }
-
-func count(n int, noun string) string { return strconv.Itoa(n) + " " + noun + when(n != 1, "s") }
 
 func percent(share float64) string { return fmt.Sprintf("%.4g %%", 100*share) }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/lib/wake"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 )
 
@@ -197,7 +198,7 @@ func (r *Runner) finish(d *deployment, err error) {
 	delete(r.histories, d.Stack)
 	d.Ended, d.Stopped = time.Now(), d.Stopped && err != nil
 	if err != nil {
-		d.Problem = shorten(err.Error(), 10*maxLine)
+		d.Problem = words.Shorten(err.Error(), 10*maxLine)
 	}
 	r.changed.Notify()
 }
@@ -245,18 +246,11 @@ func (o *output) Write(line []byte) (int, error) {
 	o.runner.mu.Lock()
 	defer o.runner.mu.Unlock()
 	d := o.deployment
-	d.Lines = append(d.Lines, shorten(strings.TrimSuffix(string(line), "\n"), maxLine))
+	d.Lines = append(d.Lines, words.Shorten(strings.TrimSuffix(string(line), "\n"), maxLine))
 	if len(d.Lines) > maxLines {
 		d.Lines = d.Lines[1:]
 		d.Dropped++
 	}
 	o.runner.changed.Notify()
 	return len(line), nil
-}
-
-func shorten(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit], "") + "…"
 }

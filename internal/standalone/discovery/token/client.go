@@ -15,10 +15,10 @@ import (
 	"os"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/standalone/discovery"
 )
 
@@ -117,12 +117,7 @@ func statusError(resp *http.Response, body []byte) error {
 	default:
 		kind = errdefs.ErrInvalidArgument
 	}
-	said := strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) {
-			return ' '
-		}
-		return r
-	}, string(body[:min(len(body), maxErrorText)]))
+	said := words.Printable(string(body[:min(len(body), maxErrorText)]))
 	if said = strings.TrimSpace(said); said == "" {
 		said = "no reason given"
 	}

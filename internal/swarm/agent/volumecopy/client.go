@@ -12,11 +12,10 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -193,10 +192,5 @@ func (c *connection) readResponse() (*http.Response, error) {
 
 // PlainText makes the text of a node fit to be stored and shown.
 func PlainText(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, text[:min(len(text), maxMessage)])
+	return words.Printable(text[:min(len(text), maxMessage)])
 }

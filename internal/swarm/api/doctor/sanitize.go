@@ -2,8 +2,8 @@ package doctor
 
 import (
 	"strings"
-	"unicode"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
@@ -51,10 +51,5 @@ func cleanFindings(all []finding.Finding) {
 }
 
 func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, strings.ToValidUTF8(text[:min(len(text), maxText)], ""))
+	return words.Printable(strings.ToValidUTF8(text[:min(len(text), maxText)], ""))
 }

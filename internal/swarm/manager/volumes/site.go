@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -227,10 +227,7 @@ func nodeList(nodes []localvolume.Node) string {
 	if len(nodes) > most {
 		names = append(names, fmt.Sprintf("%d more nodes", len(nodes)-most))
 	}
-	if len(names) < 2 {
-		return cmp.Or(strings.Join(names, ""), "several nodes")
-	}
-	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
+	return cmp.Or(words.List(names), "several nodes")
 }
 
 // prefer chooses the node that a task tries first if no volume requires one: the node on which it has written before,

@@ -9,6 +9,7 @@ import (
 	texttemplate "text/template"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/words"
 )
 
 // Context is the data available in templates.
@@ -178,8 +179,5 @@ func expandValues(of map[string]string, what string, fill func(what, text string
 // shorten shortens a text for error messages.
 func shorten(text string) string {
 	const most = 80
-	if len(text) <= most {
-		return text
-	}
-	return strings.ToValidUTF8(text[:most], "") + "…"
+	return words.Shorten(text, most)
 }

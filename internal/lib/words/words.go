@@ -1,0 +1,43 @@
+// Package words builds the parts of messages for people.
+package words
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+)
+
+// Printable makes untrusted text safe for one line of a terminal or a table. It replaces control characters, and those
+// that reverse the direction of text, by spaces.
+func Printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp, unicode.Bidi_Control) {
+			return ' '
+		}
+		return r
+	}, text)
+}
+
+// Shorten cuts a text that has more than limit bytes, and adds an ellipsis. It splits no character.
+func Shorten(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	return strings.ToValidUTF8(text[:limit], "") + "…"
+}
+
+// List returns "a, b and c".
+func List(names []string) string {
+	if len(names) < 2 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
+}
+
+// Count returns "1 task" or "2 tasks".
+func Count[N int | uint64](n N, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
