@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
-	"net/http"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -18,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/moby/moby/client"
 )
 
 const (
@@ -118,14 +118,20 @@ func (x *session) awaitEngine(ctx context.Context, m *machineState) (err error) 
 // waitEngine waits until the engine responds. logged is the offset in the log at which this start
 // begins.
 func (x *session) waitEngine(ctx context.Context, m *machineState, logged int64) error {
-	client := engineClient(x.socket(m.Name))
-	defer client.CloseIdleConnections()
+	engine, err := client.New(client.WithHost("unix://" + x.socket(m.Name)))
+	if err != nil {
+		return err
+	}
+	defer engine.Close()
 	up := false
 	settled := func() bool {
-		up = ping(ctx, client)
+		ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+		defer cancel()
+		_, err := engine.Ping(ctx, client.PingOptions{})
+		up = err == nil
 		return up || !m.Engine.alive()
 	}
-	err := poll(ctx, engineTimeout, settled)
+	err = poll(ctx, engineTimeout, settled)
 	if err == nil && !up {
 		m.Engine = process{}
 		err = errors.New("it ended")
@@ -178,32 +184,6 @@ func (x *session) runHelper(ctx context.Context, env []string, args ...string) (
 		return nil, errors.New(strings.TrimPrefix(said, "skep: "))
 	}
 	return stdout.Bytes(), nil
-}
-
-// engineClient returns an HTTP client for the engine at socket.
-func engineClient(socket string) *http.Client {
-	return &http.Client{Transport: &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "unix", socket)
-		},
-	}}
-}
-
-func ping(ctx context.Context, client *http.Client) bool {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://engine/_ping", nil)
-	if err != nil {
-		return false
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return false
-	}
-	defer resp.Body.Close()
-	_, err = io.Copy(io.Discard, resp.Body)
-	return err == nil && resp.StatusCode == http.StatusOK
 }
 
 func fileSize(path string) int64 {

@@ -4,14 +4,13 @@ package lab
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
-	"strings"
 	"time"
+
+	"github.com/moby/moby/client"
+	"github.com/moby/moby/client/pkg/jsonmessage"
 )
 
 // loadTimeout bounds loading one tar file into one engine.
@@ -43,39 +42,15 @@ func loadImage(ctx context.Context, socket, tar string) error {
 	defer f.Close()
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://engine/images/load?quiet=1", f)
+	engine, err := client.New(client.WithHost("unix://" + socket))
 	if err != nil {
 		return err
 	}
-	req.Header.Set("Content-Type", "application/x-tar")
-	client := engineClient(socket)
-	defer client.CloseIdleConnections()
-	resp, err := client.Do(req)
+	defer engine.Close()
+	messages, err := engine.ImageLoad(ctx, f, client.ImageLoadWithQuiet(true))
 	if err != nil {
 		return err
 	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		said, err := io.ReadAll(io.LimitReader(resp.Body, 4096))
-		return errors.Join(fmt.Errorf("the engine answered %s: %s", resp.Status, strings.TrimSpace(string(said))), err)
-	}
-	return loadResult(resp.Body)
-}
-
-// loadResult reads all progress messages. A failure is reported in one of them.
-func loadResult(body io.Reader) error {
-	messages := json.NewDecoder(body)
-	for {
-		var message struct {
-			Error string `json:"error"`
-		}
-		switch err := messages.Decode(&message); {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-			return fmt.Errorf("read the engine's response: %w", err)
-		case message.Error != "":
-			return errors.New(message.Error)
-		}
-	}
+	defer messages.Close()
+	return jsonmessage.DisplayStream(messages, io.Discard) // a failure is one of the messages
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -68,18 +67,10 @@ func (p *Proxy) withEngineNetwork(r *http.Request) *http.Request {
 	query := url.Values{"filters": {apifilter.New("label=" + skeplabel.Network + "=" + id).String()}}
 	ctx, cancel := shortContext(r)
 	defer cancel()
-	question, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://engine/networks?"+query.Encode(), nil)
-	if err != nil {
-		return r
-	}
-	resp, err := p.engine.ask(question)
-	if err != nil {
-		return r // the request itself fails, and reports the error
-	}
-	defer resp.Body.Close()
+	body, err := p.engine.get(ctx, "/networks?"+query.Encode(), nil)
 	var parts []struct{ ID string }
-	if body, err := engine.ReadBody(resp.Body); err != nil || json.Unmarshal(body, &parts) != nil || len(parts) != 1 {
-		return r
+	if err != nil || json.Unmarshal(body, &parts) != nil || len(parts) != 1 {
+		return r // after an error, the request itself fails and reports it
 	}
 	r = r.Clone(r.Context())
 	r.URL.Path, r.URL.RawPath = strings.TrimSuffix(r.URL.Path, rest)+parts[0].ID+"/"+operation, ""

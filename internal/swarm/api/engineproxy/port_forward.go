@@ -16,7 +16,6 @@ import (
 
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawstream"
 	"github.com/skep/skep/internal/swarm/network/sandbox"
 )
@@ -72,20 +71,7 @@ func addressesOf(c *container.InspectResponse) (all []netip.Addr) {
 
 // inspect returns a container of the engine.
 func (u *upstream) inspect(ctx context.Context, name string) (*container.InspectResponse, error) {
-	address := "http://engine/containers/" + url.PathEscape(name) + "/json"
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := u.ask(r)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return nil, engine.ReadError(resp)
-	}
-	body, err := engine.ReadBody(resp.Body)
+	body, err := u.get(ctx, "/containers/"+url.PathEscape(name)+"/json", nil)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/registryauth"
 )
 
@@ -98,23 +97,8 @@ func (g *registries) lookUp(ctx context.Context, image, stored string) (body []b
 func (g *registries) askEngine(ctx context.Context, image, auth string) ([]byte, error) {
 	ctx, stop := g.engine.whileResponsive(ctx)
 	defer stop()
-	to := url.URL{Scheme: "http", Host: "engine", Path: "/distribution/" + image + "/json"}
-	out, err := http.NewRequestWithContext(ctx, http.MethodGet, to.String(), http.NoBody)
-	if err != nil {
-		return nil, err
-	}
-	if auth != "" {
-		out.Header.Set("X-Registry-Auth", auth)
-	}
-	resp, err := g.engine.ask(out)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return nil, engine.ReadError(resp)
-	}
-	return engine.ReadBody(resp.Body)
+	to := url.URL{Path: "/distribution/" + image + "/json"}
+	return g.engine.get(ctx, to.RequestURI(), http.Header{"X-Registry-Auth": {auth}})
 }
 
 func (g *registries) recordResult(image string, err error) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"sync/atomic"
@@ -63,21 +64,15 @@ func (u *upstream) versions(ctx context.Context) (oldest, newest apiversion.Vers
 	if known := u.supported.Load(); known != nil && !known.oldest.IsZero() {
 		return known.oldest, known.newest
 	}
-	question, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://engine/version", http.NoBody)
-	if err != nil {
-		return apiversion.Min, u.apiVersion()
-	}
-	resp, err := u.ask(question)
-	if err != nil {
-		return apiversion.Min, u.apiVersion() // the caller's own request will fail and report this error
-	}
-	defer resp.Body.Close()
+	body, err := u.get(ctx, "/version", nil)
 	known := versionRange{apiversion.Min, u.apiVersion()}
+	if err != nil {
+		return known.oldest, known.newest // the caller's own request will fail and report this error
+	}
 	var answer struct{ MinAPIVersion string }
-	if body, err := engine.ReadBody(resp.Body); err == nil && json.Unmarshal(body, &answer) == nil {
-		if v, err := apiversion.Parse(answer.MinAPIVersion); err == nil {
-			known.oldest = v
-		}
+	_ = json.Unmarshal(body, &answer) // Parse refuses the empty version
+	if v, err := apiversion.Parse(answer.MinAPIVersion); err == nil {
+		known.oldest = v
 	}
 	u.supported.Store(&known)
 	return known.oldest, known.newest
@@ -115,6 +110,24 @@ func (u *upstream) dial(ctx context.Context) (net.Conn, error) {
 		return nil, &unavailableError{u.address.Present(), err}
 	}
 	return conn, nil
+}
+
+// get returns the body of a successful response. uri is an escaped path with its query, and header may be nil.
+func (u *upstream) get(ctx context.Context, uri string, header http.Header) ([]byte, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://engine"+uri, http.NoBody)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(r.Header, header)
+	resp, err := u.ask(r)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, engine.ReadError(resp)
+	}
+	return engine.ReadBody(resp.Body)
 }
 
 // visit calls do with a client for skep's own requests.
