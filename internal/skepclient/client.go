@@ -24,7 +24,8 @@ type Client struct {
 	*client.Client
 	// Streams is Docker's client on connections with heartbeats. It is for the streams of Docker's own API.
 	Streams *client.Client
-	name    string
+	// Endpoint is where the client connects to.
+	Endpoint *dockerhost.Endpoint
 	// Reads share connections. Any other request gets a new connection, because it could not be repeated if the server
 	// had just closed an idle one.
 	shared, single, lasting *http.Transport
@@ -36,24 +37,27 @@ func Connect(endpoint *dockerhost.Endpoint) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := New(docker)
-	c.name = endpoint.String()
-	return c, nil
+	return newClient(docker, endpoint), nil
 }
 
 // New returns a client that connects to the same API as docker.
 func New(docker *client.Client) *Client {
-	c := &Client{Client: docker, name: docker.DaemonHost()}
+	return newClient(docker, &dockerhost.Endpoint{Host: docker.DaemonHost()})
+}
+
+func newClient(docker *client.Client, endpoint *dockerhost.Endpoint) *Client {
+	c := &Client{Client: docker, Endpoint: endpoint}
 	c.shared = &http.Transport{DialContext: c.dial, IdleConnTimeout: idleTimeout}
 	c.single = &http.Transport{DialContext: c.dial, DisableKeepAlives: true}
 	c.lasting = &http.Transport{DialContext: c.dialPatient, DisableKeepAlives: true}
 	streams := &http.Client{Transport: &http.Transport{DialContext: c.dialStream, IdleConnTimeout: idleTimeout}}
-	c.Streams, _ = client.New(client.WithHost(docker.DaemonHost()), client.WithHTTPClient(streams)) // docker has checked the host
+	c.Streams, _ = client.New(client.WithHost(docker.DaemonHost()), client.WithHTTPClient(streams),
+		client.WithHTTPHeaders(endpoint.Headers)) // docker has accepted the same options
 	return c
 }
 
 // String returns the address of the API, for messages.
-func (c *Client) String() string { return c.name }
+func (c *Client) String() string { return c.Endpoint.String() }
 
 // Close closes the idle connections. The client can still be used.
 func (c *Client) Close() error {

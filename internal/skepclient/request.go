@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/docker/engine"
 )
 
@@ -52,8 +54,15 @@ func post(path string, query url.Values, body any) request {
 	return request{method: http.MethodPost, path: path, query: query, body: body}
 }
 
-func (r request) encode(ctx context.Context) (*http.Request, error) {
+// encode adds the headers and the path that a proxy in front of the API may need, as Docker's client does.
+func (r request) encode(ctx context.Context, to *dockerhost.Endpoint) (*http.Request, error) {
 	header := http.Header{}
+	for name, value := range to.Headers {
+		header.Set(name, value)
+	}
+	if host, err := client.ParseHostURL(to.Host); err == nil {
+		r.path = host.Path + r.path
+	}
 	maps.Copy(header, r.header)
 	body, isReader := r.body.(io.Reader)
 	if !isReader && r.body != nil {
@@ -118,7 +127,7 @@ func decode[T any](resp response, err error) (result T, _ error) {
 
 // send returns the response to a request if it has succeeded.
 func (c *Client) send(ctx context.Context, transport *http.Transport, r request) (response, error) {
-	encoded, err := r.encode(ctx)
+	encoded, err := r.encode(ctx, c.Endpoint)
 	if err != nil {
 		return response{}, err
 	}

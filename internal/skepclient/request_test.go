@@ -16,6 +16,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/skepclient"
 )
 
@@ -103,5 +104,24 @@ func TestVolume_sendsAnyPathAsItsName(t *testing.T) {
 	})
 	if v, err := c.Volume(t.Context(), name); err != nil || v.Name != name {
 		t.Errorf("the server has got %q: %v", v.Name, err)
+	}
+}
+
+func TestRequests_haveThePathAndTheHeadersOfAProxy(t *testing.T) {
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.Error(w, r.Header.Get("X-Key")+" "+r.URL.Path, http.StatusConflict)
+	}))
+	defer proxy.Close()
+	c, err := skepclient.Connect(&dockerhost.Endpoint{
+		Host: "tcp://" + proxy.Listener.Addr().String() + "/docker", Headers: map[string]string{"X-Key": "k"},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for kind, err := range errorsOfEachKind(t.Context(), c) {
+		if !strings.HasPrefix(fmt.Sprint(err), "k /docker/skep/") {
+			t.Errorf("a %s has arrived as %v", kind, err)
+		}
 	}
 }

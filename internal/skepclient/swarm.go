@@ -3,15 +3,20 @@ package skepclient
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/url"
 	"strconv"
 	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/multiengine/info"
 	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/manager/drain"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/network"
 )
 
@@ -71,6 +76,19 @@ func (c *Client) NetworkReport(ctx context.Context, node string, mend bool) (net
 func (c *Client) PlanDrain(ctx context.Context, nodeID string, keepData bool) (drain.Status, error) {
 	query := url.Values{"losses": {"true"}, "volumes": {strconv.FormatBool(!keepData)}}
 	return call[drain.Status](ctx, c, get(drain.Path+"/"+nodeID, query))
+}
+
+// Drain begins the drain of a node. With keepData, no data moves. It fails if the node has changed since it was read.
+func (c *Client) Drain(ctx context.Context, n swarm.Node, keepData bool) error {
+	labels := map[string]string{}
+	maps.Copy(labels, n.Spec.Labels)
+	delete(labels, skeplabel.KeepData)
+	if keepData {
+		labels[skeplabel.KeepData] = "true"
+	}
+	n.Spec.Availability, n.Spec.Labels = swarm.NodeAvailabilityDrain, labels
+	_, err := c.NodeUpdate(ctx, n.ID, client.NodeUpdateOptions{Version: n.Version, Spec: n.Spec})
+	return err
 }
 
 // DrainStatus returns how far the drain of a node has got.

@@ -24,16 +24,15 @@ func AddAPIFlags(cmd *cobra.Command) {
 }
 
 // Connect returns a client of the API that the flags of AddAPIFlags and the environment name. The caller closes it.
-func Connect(cmd *cobra.Command, getenv func(string) string) (*skepclient.Client, *dockerhost.Endpoint, error) {
+func Connect(cmd *cobra.Command, getenv func(string) string) (*skepclient.Client, error) {
 	endpoint, err := dockerhost.Find(dockerhost.Options{
 		Host: cmd.Flag("host").Value.String(), Context: cmd.Flag("context").Value.String(),
 		Getenv: getenv, Socket: strings.TrimPrefix(DefaultDaemonHost, "unix://"),
 	})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	api, err := skepclient.Connect(endpoint)
-	return api, endpoint, err
+	return skepclient.Connect(endpoint)
 }
 
 // WithClient makes cmd a client of the API. It adds the flags and their help, and lets the command call run.
@@ -41,7 +40,7 @@ func WithClient(cmd *cobra.Command, run func(*cobra.Command, *skepclient.Client,
 	AddAPIFlags(cmd)
 	cmd.Long += "\n\n" + APIHelp
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		api, _, err := Connect(cmd, getenvImplyingTLS)
+		api, err := Connect(cmd, getenvImplyingTLS)
 		if err != nil {
 			return err
 		}

@@ -74,7 +74,7 @@ func Complete(names func(*cobra.Command) []string) cobra.CompletionFunc {
 
 // namesOf asks the API for the names of one kind. After an error there are none: a shell could not show the error.
 func namesOf(cmd *cobra.Command, kind string) (names []string) {
-	api, _, err := Connect(cmd, getenvImplyingTLS)
+	api, err := Connect(cmd, getenvImplyingTLS)
 	if err != nil {
 		return nil
 	}

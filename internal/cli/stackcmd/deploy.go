@@ -16,7 +16,6 @@ import (
 	"github.com/skep/skep/internal/deploy"
 	"github.com/skep/skep/internal/deploy/build"
 	"github.com/skep/skep/internal/deploy/composefile"
-	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/docker/registrylogin"
 	"github.com/skep/skep/internal/skepclient"
 )
@@ -93,28 +92,28 @@ func (f *deployFlags) run(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	api, endpoint, err := command.Connect(cmd, os.Getenv)
+	api, err := command.Connect(cmd, os.Getenv)
 	if err != nil {
 		return err
 	}
 	defer api.Close()
-	if err := f.configure(cmd, api, endpoint); err != nil {
+	if err := f.configure(cmd, api); err != nil {
 		return err
 	}
 	f.config.Build = func(ctx context.Context, b *build.Build) error {
-		return b.Run(ctx, endpoint.Flags(), project.Environment, out)
+		return b.Run(ctx, api.Endpoint.Flags(), project.Environment, out)
 	}
 	d, err := deploy.Prepare(ctx, f.config, project)
 	if err != nil {
 		return err
 	}
-	return f.carryOut(cmd, d, endpoint)
+	return f.carryOut(cmd, d)
 }
 
 // carryOut shows a plan, and applies it unless the flags or the user say no.
-func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment, endpoint *dockerhost.Endpoint) (err error) {
+func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment) (err error) {
 	ctx, out := cmd.Context(), cmd.OutOrStdout()
-	title := fmt.Sprintf("Plan for the stack %s at %s", d.Plan.Stack, endpoint)
+	title := fmt.Sprintf("Plan for the stack %s at %s", d.Plan.Stack, f.config.API)
 	if d.Plan.Restores != 0 {
 		title += fmt.Sprintf(", back to deploy %d", d.Plan.Restores)
 	}
@@ -140,7 +139,7 @@ func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment, endpoin
 	switch {
 	case errors.Is(err, deploy.ErrPlanChanged):
 		fmt.Fprintln(out, "The stack or its source has changed meanwhile.")
-		return f.carryOut(cmd, d, endpoint)
+		return f.carryOut(cmd, d)
 	case err != nil:
 	case len(d.Broken) > 0:
 		_, err = fmt.Fprintf(out, "The stack %s runs, except for %s.\n", d.Plan.Stack, strings.Join(d.Broken, ", "))
@@ -151,13 +150,13 @@ func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment, endpoin
 }
 
 // configure completes the configuration of a deploy or a rollback.
-func (f *deployFlags) configure(cmd *cobra.Command, api *skepclient.Client, endpoint *dockerhost.Endpoint) error {
+func (f *deployFlags) configure(cmd *cobra.Command, api *skepclient.Client) error {
 	f.config.API, f.config.Progress = api, cmd.OutOrStdout()
 	f.config.Unattended = !command.CanAsk(cmd)
 	if !f.withLogin {
 		return nil
 	}
-	logins, err := registrylogin.Open(endpoint.ConfigDir)
+	logins, err := registrylogin.Open(api.Endpoint.ConfigDir)
 	if err == nil {
 		f.config.Login = logins.Login
 	} else if !errors.Is(err, os.ErrNotExist) { // without the file, the user has no logins

@@ -51,12 +51,12 @@ func (f *rollbackFlags) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := f.configure(cmd, c.Client, c.endpoint); err != nil {
+	if err := f.configure(cmd, c.Client); err != nil {
 		return err
 	}
 	d, err := deploy.PrepareRollback(cmd.Context(), f.config, name, f.to)
 	if err != nil {
 		return err
 	}
-	return f.carryOut(cmd, d, c.endpoint)
+	return f.carryOut(cmd, d)
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/stack"
-	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/skepclient"
 )
 
@@ -78,7 +77,6 @@ func (f *stackFlags) addWithArgument(cmd *cobra.Command) {
 // stackClient is a client of the API that knows the services of the swarm, and the stack of the command.
 type stackClient struct {
 	*skepclient.Client
-	endpoint *dockerhost.Endpoint
 	// stack is empty outside of a project, and if projectErr says why its name is unknown.
 	stack      string
 	projectErr error
@@ -89,7 +87,7 @@ type stackClient struct {
 
 // connect returns a client. The caller closes it.
 func (f *stackFlags) connect(cmd *cobra.Command) (*stackClient, error) {
-	api, endpoint, err := command.Connect(cmd, os.Getenv)
+	api, err := command.Connect(cmd, os.Getenv)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +97,7 @@ func (f *stackFlags) connect(cmd *cobra.Command) (*stackClient, error) {
 	if err != nil {
 		return nil, errors.Join(err, api.Close())
 	}
-	c := &stackClient{Client: api, endpoint: endpoint, stack: f.project.Name, services: list.Items}
+	c := &stackClient{Client: api, stack: f.project.Name, services: list.Items}
 	hasFiles := len(f.project.Files) > 0
 	c.isNamed = c.stack != "" || hasFiles
 	if c.stack == "" || hasFiles {
@@ -128,7 +126,7 @@ func (c *stackClient) stackName(args []string) (string, error) {
 	case name == "":
 		return "", fmt.Errorf("there is no compose.yaml here, so name a stack%s", choices(c.stackNames()))
 	case !slices.Contains(c.stackNames(), name):
-		return "", fmt.Errorf("there is no stack %s at %s%s", name, c.endpoint, choices(c.stackNames()))
+		return "", fmt.Errorf("there is no stack %s at %s%s", name, c.Endpoint, choices(c.stackNames()))
 	}
 	return name, nil
 }
@@ -150,10 +148,10 @@ func (c *stackClient) service(name string) (swarm.Service, error) {
 		}
 		if profile := c.profiles[name]; profile != "" {
 			return swarm.Service{}, fmt.Errorf("service %s has the profile %s, and is not deployed at %s: run skep deploy "+
-				"--profile %[2]s first; with scale: 0 in the file, it runs only for skep run", name, profile, c.endpoint)
+				"--profile %[2]s first; with scale: 0 in the file, it runs only for skep run", name, profile, c.Endpoint)
 		}
 	}
-	return swarm.Service{}, fmt.Errorf("there is no service %s at %s%s", name, c.endpoint, choices(c.serviceNames()))
+	return swarm.Service{}, fmt.Errorf("there is no service %s at %s%s", name, c.Endpoint, choices(c.serviceNames()))
 }
 
 func (c *stackClient) stackNames() []string {

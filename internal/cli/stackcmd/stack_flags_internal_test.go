@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/composefile/composetest"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/skepclient"
 )
 
 func TestService_neverTakesAShortNameForAnotherService(t *testing.T) {
@@ -40,7 +41,7 @@ func TestService_namesTheProfileOfAServiceThatIsNotDeployed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &stackClient{stack: "shop", profiles: project.Profiles, services: []swarm.Service{{}}}
+	c := &stackClient{Client: &skepclient.Client{}, stack: "shop", profiles: project.Profiles, services: []swarm.Service{{}}}
 	c.services[0].Spec.Name = "console" // of no stack
 	if _, err := c.service("console"); err == nil || !strings.Contains(err.Error(), "skep deploy --profile tools") {
 		t.Errorf("got %v", err)

@@ -4,13 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
@@ -19,7 +17,6 @@ import (
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/manager/drain"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 func newDrainCommand() *cobra.Command {
@@ -118,15 +115,7 @@ func (d *nodeDrain) begin(ctx context.Context) (id string, err error) {
 		_, err := fmt.Fprintf(d.out, "%s can be drained. Nothing was changed.\n", d.name)
 		return n.ID, err
 	}
-	labels := map[string]string{}
-	maps.Copy(labels, n.Spec.Labels)
-	delete(labels, skeplabel.KeepData)
-	if d.keepData {
-		labels[skeplabel.KeepData] = "true"
-	}
-	n.Spec.Availability, n.Spec.Labels = swarm.NodeAvailabilityDrain, labels
-	_, err = d.daemon.NodeUpdate(ctx, n.ID, client.NodeUpdateOptions{Version: n.Version, Spec: n.Spec})
-	return n.ID, err
+	return n.ID, d.daemon.Drain(ctx, n, d.keepData)
 }
 
 // follow prints each new step of the drain, until nothing is under way. The status must be the same twice, because

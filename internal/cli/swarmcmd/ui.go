@@ -75,7 +75,7 @@ func listenAddress(listen string, port uint16) (string, error) {
 }
 
 func runUI(cmd *cobra.Command, config ui.Config, open bool) error {
-	api, endpoint, err := command.Connect(cmd, os.Getenv)
+	api, err := command.Connect(cmd, os.Getenv)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func runUI(cmd *cobra.Command, config ui.Config, open bool) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "The cluster at %s: %s\n", endpoint, server.Link())
+	fmt.Fprintf(out, "The cluster at %s: %s\n", api, server.Link())
 	switch {
 	case !open:
 	case browser.Available(os.Getenv):

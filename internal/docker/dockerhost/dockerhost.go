@@ -31,9 +31,10 @@ type Endpoint struct {
 	Context string // docker context that names the host; "" if there is none
 	// ConfigDir has docker's config.json.
 	ConfigDir string
+	// Headers are the HttpHeaders of that file, which belong in each request.
+	Headers map[string]string
 
 	tls        *tls.Config // nil without TLS
-	headers    map[string]string
 	apiVersion string
 }
 
@@ -73,7 +74,7 @@ func Find(o Options) (*Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.headers, e.apiVersion = config.HTTPHeaders, o.Getenv("DOCKER_API_VERSION")
+	e.Headers, e.apiVersion = config.HTTPHeaders, o.Getenv("DOCKER_API_VERSION")
 	e.ConfigDir = dir
 	return e, nil
 }
@@ -168,7 +169,7 @@ func (e *Endpoint) Connect() (*client.Client, error) {
 	transport := &http.Transport{Protocols: protocols, TLSClientConfig: e.tls, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: idleTimeout}
 	options := []client.Opt{
 		client.WithHTTPClient(&http.Client{Transport: transport, CheckRedirect: client.CheckRedirect}),
-		client.WithHTTPHeaders(e.headers),
+		client.WithHTTPHeaders(e.Headers),
 		client.WithAPIVersion(e.apiVersion),
 	}
 	if strings.HasPrefix(e.Host, "ssh://") {

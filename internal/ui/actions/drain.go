@@ -3,7 +3,6 @@ package actions
 import (
 	"context"
 	"errors"
-	"maps"
 	"net/url"
 	"slices"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/manager/drain"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -23,7 +21,7 @@ func drainNode(ctx context.Context, t *target) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := t.nodePlan(n, "Drain "+seen.Name, "Drain", func(s *swarm.NodeSpec) { s.Availability = swarm.NodeAvailabilityDrain })
+	p := &plan{Title: "Drain " + seen.Name, Button: "Drain", State: fingerprint(n.Spec), home: "/nodes/" + n.ID}
 	if n.Spec.Availability == swarm.NodeAvailabilityDrain {
 		p.Refused = seen.Name + " is drained already."
 		return p, nil
@@ -43,16 +41,16 @@ func drainNode(ctx context.Context, t *target) (*plan, error) {
 	if alone := containersOutside(t.view, seen); alone > 0 {
 		p.Effects = append(p.Effects, words.Count(alone, "container")+" outside of services "+choose(alone, "keeps", "keep")+" running.")
 	}
-	requireConsent(p, &n.Spec, status)
+	t.drainWithConsent(p, n, status)
 	if status.Effects == nil {
 		return p, t.listContents(ctx, p, seen)
 	}
 	return p, nil
 }
 
-// requireConsent adds the obstacles of a drain to its plan, with checkboxes for the flags --force and --keep-data
-// of skep drain. spec is the one that the plan stores.
-func requireConsent(p *plan, spec *swarm.NodeSpec, status drain.Status) {
+// drainWithConsent adds the obstacles of a drain to its plan, with checkboxes for the flags --force and --keep-data
+// of skep drain. The plan drains the node only if all boxes are ticked.
+func (t *target) drainWithConsent(p *plan, n *swarm.Node, status drain.Status) {
 	p.Warn = slices.Concat(status.Risks, status.Immovable)
 	p.State += fingerprint(p.Warn) // consent does not cover an obstacle that has appeared since
 	if len(status.Risks) > 0 {
@@ -62,19 +60,11 @@ func requireConsent(p *plan, spec *swarm.NodeSpec, status drain.Status) {
 		const label = "Move no data: all replicas with data stop, and wait until the node is active"
 		p.Fields = append(p.Fields, field{Name: "keep-data", Type: "checkbox", Label: label})
 	}
-	store := p.apply
-	p.apply = func(ctx context.Context, form url.Values) ([]string, error) {
+	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) {
 		if slices.ContainsFunc(p.Fields, func(f field) bool { return !f.Checked }) {
 			return nil, invalid("nothing was changed: mend what the notes name, or tick each box")
 		}
-		labels := map[string]string{}
-		maps.Copy(labels, spec.Labels)
-		delete(labels, skeplabel.KeepData)
-		if len(status.Immovable) > 0 {
-			labels[skeplabel.KeepData] = "true"
-		}
-		spec.Labels = labels
-		return store(ctx, form)
+		return nil, t.api.Drain(ctx, *n, len(status.Immovable) > 0)
 	}
 }
 

@@ -3,6 +3,7 @@ package actions
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/url"
 	"reflect"
 	"slices"
@@ -71,10 +72,7 @@ func differences(now, next *swarm.ServiceSpec) []change {
 }
 
 func containerOf(s *swarm.ServiceSpec) swarm.ContainerSpec {
-	if c := s.TaskTemplate.ContainerSpec; c != nil {
-		return *c
-	}
-	return swarm.ContainerSpec{}
+	return *cmp.Or(s.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{})
 }
 
 // imageTexts returns the names of two images, with the beginnings of their digests if only these differ.
@@ -102,18 +100,9 @@ func replicasText(s *swarm.ServiceSpec) string {
 
 func environmentChanges(now, next []string) []change {
 	a, b := byName(now), byName(next)
-	names := make([]string, 0, len(a)+len(b))
-	for name := range a {
-		names = append(names, name)
-	}
-	for name := range b {
-		if _, ok := a[name]; !ok {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
+	either := byName(slices.Concat(now, next))
 	var all []change
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(either)) {
 		x, before := a[name]
 		y, after := b[name]
 		switch {
