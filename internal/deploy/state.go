@@ -58,9 +58,8 @@ func (d *Deployment) readUser(ctx context.Context, s *plan.State) (err error) {
 	return err
 }
 
-func (d *Deployment) readTasks(ctx context.Context, s *plan.State) error {
-	tasks, err := d.api.Tasks(ctx, d.inStack())
-	s.Tasks = tasks
+func (d *Deployment) readTasks(ctx context.Context, s *plan.State) (err error) {
+	s.Tasks, err = d.api.Tasks(ctx, d.inStack())
 	return err
 }
 

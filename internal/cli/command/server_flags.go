@@ -59,14 +59,12 @@ func (f *ServerFlags) Grace() (time.Duration, error) {
 
 // ConnectProcess completes the server configuration with SIGHUP handling, inherited sockets and systemd
 // notification. The returned function stops the signal handling.
-func ConnectProcess(cmd *cobra.Command, server *apiserver.Config) (done func(), err error) {
-	if server.Experimental, err = cmd.Flags().GetBool(ExperimentalFlag); err != nil {
-		return nil, err
-	}
-	hangup := make(chan os.Signal, 1) // one pending signal is enough
+func ConnectProcess(cmd *cobra.Command, server *apiserver.Config) (done func()) {
+	server.Experimental, _ = cmd.Flags().GetBool(ExperimentalFlag) // all commands have the flag
+	hangup := make(chan os.Signal, 1)                              // one pending signal is enough
 	signal.Notify(hangup, syscall.SIGHUP)
 	server.Reload, server.Inherited, server.Notify = hangup, apiserver.InheritedSockets(), apiserver.NotifySystemd
-	return func() { signal.Stop(hangup) }, nil
+	return func() { signal.Stop(hangup) }
 }
 
 // CheckStateDir refuses a relative path, and a directory of a newer version.

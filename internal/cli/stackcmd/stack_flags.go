@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 )
 
@@ -184,13 +185,10 @@ func (c *stackClient) serviceNames() []string {
 // choices returns the end of an error about an unknown name.
 func choices(names []string) string {
 	const most = 20
-	switch {
-	case len(names) == 0:
+	if len(names) == 0 {
 		return ""
-	case len(names) > most:
-		names = append(names[:most:most], "…")
 	}
-	return "; choose from: " + strings.Join(names, ", ")
+	return "; choose from: " + strings.Join(words.First(names, most), ", ")
 }
 
 // completeFirst is like complete, for the first argument only.

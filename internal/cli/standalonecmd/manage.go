@@ -74,10 +74,7 @@ engines (etcd://, consul://, zk:// or token://). The default is $SKEP_DISCOVERY.
 			if err != nil {
 				return err
 			}
-			done, err := command.ConnectProcess(cmd, &cfg.Config)
-			if err != nil {
-				return err
-			}
+			done := command.ConnectProcess(cmd, &cfg.Config)
 			defer done()
 			return daemon.Manage(cmd.Context(), cfg)
 		},

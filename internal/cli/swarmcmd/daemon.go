@@ -104,10 +104,7 @@ or files, instead of flags.`,
 			if err != nil {
 				return err
 			}
-			done, err := command.ConnectProcess(cmd, &cfg.Config)
-			if err != nil {
-				return err
-			}
+			done := command.ConnectProcess(cmd, &cfg.Config)
 			defer done()
 			cfg.PaceGC = os.Getenv("GOGC") == ""
 			return daemon.Daemon(cmd.Context(), cfg)

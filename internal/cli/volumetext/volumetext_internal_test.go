@@ -37,7 +37,7 @@ func TestPrintList_hasARowForEachCopy(t *testing.T) {
 	want := `NAME   NODE        STATE                       SIZE   USED BY
 db     n2 (down)   current                     ?      shop
 db     n1          older (moved 2 hours ago)   2KiB   -
-logs   n1          untracked                   ?      a?b
+logs   n1          untracked                   ?      a b
 site   -           current                     -      -
 site   n1          may be current              ?      -
 wiki   -           ambiguous                   -      -

@@ -34,6 +34,14 @@ func List(names []string) string {
 	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
 }
 
+// First returns up to limit names, followed by an element such as "3 more" if there are others.
+func First(names []string, limit int) []string {
+	if len(names) <= limit {
+		return names
+	}
+	return append(names[:limit:limit], fmt.Sprint(len(names)-limit, " more"))
+}
+
 // Count returns "1 task" or "2 tasks".
 func Count[N int | uint64](n N, noun string) string {
 	if n != 1 {

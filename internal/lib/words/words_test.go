@@ -15,6 +15,8 @@ func TestWords(t *testing.T) {
 		{words.List(nil), ""},
 		{words.List([]string{"a"}), "a"},
 		{words.List([]string{"a", "b", "c"}), "a, b and c"},
+		{words.List(words.First([]string{"a", "b"}, 2)), "a and b"},
+		{words.List(words.First([]string{"a", "b", "c"}, 1)), "a and 2 more"},
 		{words.Count(0, "task"), "0 tasks"},
 		{words.Count(1, "task"), "1 task"},
 	} {

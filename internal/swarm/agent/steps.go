@@ -12,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -242,10 +243,7 @@ func (w *worker) setStatus(c *taskState, state swarmv1.TaskState, message string
 		r.err = errors.New(c.notice)
 	}
 	if r.err != nil {
-		s.Err = strings.ToValidUTF8(r.err.Error(), "\uFFFD")
-		if len(s.Err) > maxError {
-			s.Err = strings.ToValidUTF8(s.Err[:maxError], "") + "…"
-		}
+		s.Err = words.Shorten(strings.ToValidUTF8(r.err.Error(), "\uFFFD"), maxError)
 	}
 	if r.container == nil {
 		r.container = c.status.GetContainer()

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"net/url"
 
 	"github.com/skep/skep/internal/lib/words"
@@ -103,12 +102,7 @@ func fingerprint(spec any) string {
 const maxListed = 8
 
 // list joins names: "a, b and c". Of many it lists the first.
-func list(names []string) string {
-	if len(names) > maxListed {
-		names = append(names[:maxListed:maxListed], fmt.Sprintf("%d more", len(names)-maxListed))
-	}
-	return words.List(names)
-}
+func list(names []string) string { return words.List(words.First(names, maxListed)) }
 
 // choose returns one if n is 1, and otherwise many.
 func choose(n int, one, many string) string {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/ui/deployments"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -197,9 +198,5 @@ func nodesOf(s *model.Service) []string {
 			names[t.Node.Name] = true
 		}
 	}
-	all := slices.Sorted(maps.Keys(names))
-	if len(all) > most {
-		return append(all[:most], count(len(all)-most)+" more")
-	}
-	return all
+	return words.First(slices.Sorted(maps.Keys(names)), most)
 }

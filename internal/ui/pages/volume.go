@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/ui/model"
@@ -91,15 +92,12 @@ var copyOrigins = map[localvolume.CopyOrigin]string{
 // copyNames returns the nodes of the first copies, each with the copy's origin.
 func copyNames(copies []*volumestatus.Copy) []string {
 	var names []string
-	for _, c := range copies[:min(len(copies), manyCopies)] {
+	for _, c := range copies {
 		origin := copyOrigins[c.Origin]
 		if c.Rival {
 			origin = " (may be current)"
 		}
 		names = append(names, c.Node.String()+origin)
 	}
-	if len(copies) > manyCopies {
-		names = append(names, count(len(copies)-manyCopies)+" more")
-	}
-	return names
+	return words.First(names, manyCopies)
 }
