@@ -90,6 +90,7 @@ func scalar(f protoreflect.FieldDescriptor) protoreflect.Value {
 		protoreflect.EnumKind: protoreflect.EnumNumber(1), protoreflect.FloatKind: float32(1),
 		protoreflect.Int32Kind: int32(f.Number()), protoreflect.Int64Kind: int64(f.Number()),
 		protoreflect.Uint32Kind: uint32(f.Number()), protoreflect.Uint64Kind: uint64(f.Number()),
+		protoreflect.Fixed32Kind: uint32(f.Number()),
 	}[f.Kind()])
 }
 
