@@ -97,7 +97,8 @@ func (l *mergedLog) list(ctx context.Context) (map[string]string, error) {
 	for _, s := range all.GetServices() {
 		a := s.GetSpec().GetAnnotations()
 		stack := a.GetLabels()[swarmv1.LabelStack]
-		if slices.Contains(l.services, a.GetName()) || stack != "" && slices.Contains(l.stacks, stack) {
+		hasLog := s.GetSpec().GetTask().GetLogDriver().GetName() != "none" // or else it would count as missing
+		if slices.Contains(l.services, a.GetName()) || hasLog && stack != "" && slices.Contains(l.stacks, stack) {
 			names[s.GetId()] = a.GetName()
 		}
 	}
@@ -117,7 +118,7 @@ func (l *mergedLog) subscribe(ctx context.Context) error {
 		}
 	}
 	if len(l.serviceNames) == 0 {
-		return errdefs.ErrNotFound.WithMessage("no such stack or service")
+		return errdefs.ErrNotFound.WithMessage("no such stack or service with a log")
 	}
 	l.round, l.endRound = context.WithCancelCause(ctx)
 	if l.stream.request.GetOptions().GetFollow() {

@@ -43,6 +43,7 @@ func TestMergedLogs_nameEachTaskAndEndWithWhatIsMissing(t *testing.T) {
 	d := openWithSwarm(t)
 	web, agent := d.create(inStack("shop", "shop_web")), d.create(inStack("tools", "tools_agent"))
 	d.create(inStack("tools", "tools_other"))
+	d.create(strings.Replace(inStack("shop", "shop_quiet"), `"ContainerSpec"`, `"LogDriver":{"Name":"none"},"ContainerSpec"`, 1))
 	d.addNode("n2", "second", nil)
 	d.addTask("replica", web, func(task *swarmv1.Task) { task.Slot = 3 })
 	d.addTask("global", agent, func(task *swarmv1.Task) { task.Slot, task.NodeId = 0, "n2" })
@@ -62,8 +63,8 @@ func TestMergedLogs_nameEachTaskAndEndWithWhatIsMissing(t *testing.T) {
 		swarmapi.LogLine{Service: "shop_web", Task: "3", Text: "a long line"},
 		swarmapi.LogLine{Service: "shop_web", Task: "0123456789ab", Text: "of a removed task"},
 		swarmapi.LogLine{Error: "node n3 is not available"})
-	d.Want("GET", "/skep/logs?stack=bank", nil, 404, message("no such stack or service"))
-	d.Want("GET", "/skep/logs", nil, 404, message("no such stack or service"))
+	d.Want("GET", "/skep/logs?stack=bank", nil, 404, message("no such stack or service with a log"))
+	d.Want("GET", "/skep/logs", nil, 404, message("no such stack or service with a log"))
 }
 
 func TestMergedLogs_continueAtTheirPositionsWithANewService(t *testing.T) {

@@ -70,10 +70,28 @@ func TestSubscribeLogs_reportsMissingLogs(t *testing.T) {
 	p.say <- end(id)
 	got, err := texts(reader)
 	const want = "warning: incomplete log stream. some logs could not be retrieved for the following reasons: " +
-		"node n1 is not available (with the lines of web.2), node removed is not available (with the lines of web.3), " +
-		"task waits has not been scheduled"
+		"node n1 is not available (with the lines of web.2.b), node removed is not available (with the lines of web.3.c)"
 	if !slices.Equal(got, []string{"from a"}) || status.Code(err) != codes.Unknown || status.Convert(err).Message() != want {
 		t.Errorf("the reader got %q, %v", got, err)
+	}
+}
+
+func TestSubscribeLogs_missesOnlyLinesThatItCouldGet(t *testing.T) {
+	old := task("a", "n1", swarmv1.TaskState_FAILED)
+	old.Status.Timestamp = &timestamppb.Timestamp{Seconds: 100}
+	s := swarm(t, old, task("b", "removed", swarmv1.TaskState_FAILED), task("c", "", pending))
+	write(t, s, func(tx *store.Tx) error {
+		n := store.Copy(tx.Nodes.Get("n1"))
+		n.Status = &swarmv1.NodeStatus{State: swarmv1.NodeStatus_DOWN}
+		return tx.Update(n)
+	})
+	b, stop := lead(t, s)
+	defer stop()
+	for since, isComplete := range map[int64]bool{99: false, 101: true} {
+		options := &swarmv1.LogSubscriptionOptions{Since: &timestamppb.Timestamp{Seconds: since}}
+		if _, err := texts(read(t, b, web, options)); (err == nil) != isComplete {
+			t.Errorf("since second %d: got %v", since, err)
+		}
 	}
 }
 

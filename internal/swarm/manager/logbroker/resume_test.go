@@ -182,7 +182,7 @@ func TestSubscribeLogs_reportsLostNodesAndLinesToAFollower(t *testing.T) {
 		reader := subscribe(t, b, follow)
 		n0, silent := connect(t, b, "n0").send("a2").finish().next(), connect(t, b, "n1")
 		time.Sleep(30 * time.Second)
-		reader.want(`skep: node "n1"` + lost("web.3") + " a2")
+		reader.want(`skep: node "n1"` + lost("web.3.c") + " a2")
 		silent.send("c1").finish()
 		reader.want(`skep: node "n1" is available again c1`)
 		time.Sleep(time.Hour)
@@ -190,19 +190,19 @@ func TestSubscribeLogs_reportsLostNodesAndLinesToAFollower(t *testing.T) {
 
 		n0.hangUp()
 		time.Sleep(10 * time.Second)
-		reader.want(`skep: node "n0"` + lost("web.1, web.2"))
+		reader.want(`skep: node "n0"` + lost("web.1.a, web.2.b"))
 		write(t, s, func(tx *store.Tx) error { return tx.Delete(tx.Tasks.Get("b")) })
 		reader.want("")
 		n0 = connect(t, b, "n0")
-		reader.want("skep: task web.2 was removed before its log was read to the end")
+		reader.want("skep: task web.2.b was removed before its log was read to the end")
 		n0.send("a9")
-		reader.want(`skep: lines of task web.1 may be missing: its node no longer has them skep: node "n0" is available again a9`)
+		reader.want(`skep: lines of task web.1.a may be missing: its node no longer has them skep: node "n0" is available again a9`)
 
 		write(t, s, func(tx *store.Tx) error {
 			n := store.Copy(tx.Nodes.Get("n1"))
 			n.Status = &swarmv1.NodeStatus{State: swarmv1.NodeStatus_DOWN}
 			return tx.Update(n)
 		})
-		reader.want(`skep: node "n1"` + lost("web.3"))
+		reader.want(`skep: node "n1"` + lost("web.3.c"))
 	})
 }

@@ -1,6 +1,7 @@
 package logbroker
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -48,9 +49,6 @@ func newSubscription(v *store.View, request *swarmv1.SubscribeLogsRequest, now t
 	}
 	resumed := request.GetResume().GetTasks()
 	for t := range selected(v, s.selector) {
-		if !s.follow && t.GetNodeId() == "" && tasks.Wanted(t) {
-			s.reportMissing(v, nil, "task "+t.GetId()+" has not been scheduled")
-		}
 		from := s.addTask(t, now)
 		if from == nil {
 			continue
@@ -59,7 +57,7 @@ func newSubscription(v *store.View, request *swarmv1.SubscribeLogsRequest, now t
 		switch p := resumed[t.GetId()]; {
 		case p != nil:
 			l.state, l.cursor.Position = p.GetState(), logcursor.Decode(p.GetOffsets())
-		case tasks.Ended(t) && !hasWritten(t):
+		case tasks.Ended(t) && !s.expectsLines(t, v.Nodes.Get(t.GetNodeId())):
 			l.state = swarmv1.LogPosition_COMPLETE
 		case request.GetResume() == nil && hasWritten(t):
 			l.state = swarmv1.LogPosition_TAIL
@@ -79,6 +77,15 @@ func newSubscription(v *store.View, request *swarmv1.SubscribeLogsRequest, now t
 	return s, positions
 }
 
+// expectsLines reports whether the reader needs the log of a task that has ended on the node n.
+//
+// The logs of a removed node are gone, like those of a removed task. A node that is down lacks no line of a task that
+// had ended before the time that was asked for.
+func (s *subscription) expectsLines(t *swarmv1.Task, n *swarmv1.Node) bool {
+	hasEndedBefore := t.GetStatus().GetTimestamp().AsTime().Before(s.options.GetSince().AsTime())
+	return hasWritten(t) && n != nil && (available(n) || !hasEndedBefore)
+}
+
 // addTask returns the source of a selected task, or nil if it has no node. A new task is read from its first line.
 func (s *subscription) addTask(t *swarmv1.Task, now time.Time) *source {
 	if t.GetNodeId() == "" || t.GetStatus().GetState() < swarmv1.TaskState_ASSIGNED {
@@ -90,7 +97,8 @@ func (s *subscription) addTask(t *swarmv1.Task, now time.Time) *source {
 		s.sources[t.GetNodeId()] = from
 	}
 	if from.logs[t.GetId()] == nil {
-		from.logs[t.GetId()] = &taskLog{context: contextOf(t), name: tasks.Name(t)}
+		// The ID tells the task from the earlier and later ones of its slot.
+		from.logs[t.GetId()] = &taskLog{context: contextOf(t), name: fmt.Sprintf("%s.%.12s", tasks.Name(t), t.GetId())}
 		s.changed.Notify()
 	}
 	return from
