@@ -75,7 +75,7 @@ func (t *target) listContents(ctx context.Context, p *plan, n *model.Node) error
 	}
 	services, err := t.api.ServiceList(ctx, client.ServiceListOptions{})
 	for _, s := range services.Items {
-		if names := volumesOf(&s.Spec); len(names) > 0 && tasksOn(n, s.ID) > 0 {
+		if names := volumesOf(&s.Spec); len(names) > 0 && hasTaskOf(n, s.ID) {
 			p.Warn = append(p.Warn, s.Spec.Name+" has local volumes on "+n.Name+": "+list(names)+".")
 		}
 	}

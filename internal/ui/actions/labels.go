@@ -103,7 +103,7 @@ func labelEffects(view *model.View, n *model.Node, services []swarm.Service) []s
 		if len(needs) == 0 {
 			continue
 		}
-		if tasksOn(n, s.ID) > 0 {
+		if hasTaskOf(n, s.ID) {
 			running = append(running, s.Spec.Name+" ("+strings.Join(needs, ", ")+")")
 			continue
 		}
@@ -128,7 +128,7 @@ func evictions(now, next *model.Node, services []swarm.Service) (risks []string)
 	var names []string
 	for i := range services {
 		s := &services[i]
-		if lacks := unmet(next, &s.Spec); len(lacks) > len(unmet(now, &s.Spec)) && tasksOn(now, s.ID) > 0 {
+		if lacks := unmet(next, &s.Spec); len(lacks) > len(unmet(now, &s.Spec)) && hasTaskOf(now, s.ID) {
 			names = append(names, s.Spec.Name+" ("+strings.Join(lacks, ", ")+")")
 		}
 	}

@@ -48,15 +48,11 @@ func activeNames(n *model.Node) (names []string) {
 	return names
 }
 
-// tasksOn returns how many tasks of a service run or shall run on a node.
-func tasksOn(n *model.Node, service string) int {
-	found := 0
-	for _, t := range n.Tasks {
-		if t.Service != nil && t.Service.ID == service && t.Active() {
-			found++
-		}
-	}
-	return found
+// hasTaskOf reports whether a task of a service runs or shall run on a node.
+func hasTaskOf(n *model.Node, service string) bool {
+	return slices.ContainsFunc(n.Tasks, func(t *model.Task) bool {
+		return t.Service != nil && t.Service.ID == service && t.Active()
+	})
 }
 
 // containersOutside returns how many running containers on a node belong to no service.

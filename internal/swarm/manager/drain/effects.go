@@ -18,7 +18,9 @@ func Effects(
 	v *store.View, settings localvolume.Settings, nodeID string, keepData bool, relocate func(*swarmv1.Task) bool,
 ) []string {
 	effects := []string{} // clients take null for the answer of an older manager
-	for _, t := range occupants(v, nodeID) {
+	// As in the scheduler, the tasks with volumes get their places first.
+	withVolumes := slices.DeleteFunc(occupants(v, nodeID), func(t *swarmv1.Task) bool { return !volumes.HasSite(t) })
+	for _, t := range slices.Concat(withVolumes, slices.DeleteFunc(occupants(v, nodeID), volumes.HasSite)) {
 		s, site := v.Services.Get(t.GetServiceId()), volumes.SiteOf(v, settings, t)
 		data := strings.Join(site.Volumes, ", ")
 		switch {
@@ -26,7 +28,7 @@ func Effects(
 			effects = append(effects, t.GetServiceAnnotations().GetName()+" is global, and its task stops last")
 		case !tasks.Wanted(t), tasks.Occupies(replacement(v, t)), skeplabel.IsOneOff(s), neverRestarts(s):
 			effects = append(effects, nameOf(t)+" stops")
-		case site.Required && keepData:
+		case site.Required && (keepData || slices.ContainsFunc(site.Volumes, localvolume.IsDirectory)):
 			effects = append(effects, nameOf(t)+" stops, and waits for the node with its data: "+data)
 		case !relocate(t):
 			effects = append(effects, nameOf(t)+" has to wait, because no other node can take it now")

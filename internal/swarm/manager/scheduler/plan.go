@@ -34,6 +34,8 @@ type round struct {
 
 	// stranded has the groups that placeTasks leaves to planVolumeMoves.
 	stranded []*group
+	// ongoingMoves has the moves of earlier rounds that this one has reserved a place for.
+	ongoingMoves []volumeMove
 	// successorUpdates is the number of updates that placeSuccessor has added.
 	successorUpdates int
 	// All assignments of the round share these statuses, which saves allocations.
@@ -58,7 +60,7 @@ func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 	cs.placeTasks(r, pinnedGroups)
 	cs.planVolumeMoves(r)
 	cs.placeTasks(r, otherGroups)
-	for _, m := range r.volumeMoves {
+	for _, m := range slices.Concat(r.volumeMoves, r.ongoingMoves) {
 		cs.nodes.Undo(m.group.requirements, m.placement)
 	}
 

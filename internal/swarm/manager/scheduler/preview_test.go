@@ -138,3 +138,17 @@ func TestPreview_relocatesAReplicaWithThePresentSpecOfItsService(t *testing.T) {
 		t.Error("9 GiB fit on a node with 8 GiB")
 	}
 }
+
+func TestPreview_givesTheLastPlaceToTheReplicaWithData(t *testing.T) {
+	s := newSwarm(t, ready("a"))
+	s.create(service("app", 1, reserving(3))...)
+	s.settled()
+	s.createDatabase(3)
+	s.settled()
+	s.create(ready("b", memory(4)))
+	v := s.View()
+	got := drain.Effects(v, localvolume.Settings{}, "a", false, preview(v).Relocate)
+	if len(got) != 2 || !strings.HasPrefix(got[0], "app.1 has to wait") || !strings.HasPrefix(got[1], "db.1 moves") {
+		t.Errorf("got %q", got)
+	}
+}

@@ -22,13 +22,20 @@ import (
 // placeWithVolumes places the only task of g where its volumes allow. Otherwise it leaves the task to
 // planVolumeMoves, or records why the task waits.
 func (cs *clusterState) placeWithVolumes(r *round, g *group) {
+	if g.site == nil {
+		g.site = new(volumes.SiteOf(r.view, cs.volumeSettings, g.first()))
+	}
+	// While the data moves, each round holds the task's place on the target. Otherwise another task could take that
+	// place, and the data would arrive where its replica cannot run.
+	if record := g.site.Record; record != nil && record.Move != nil && g.key.node == "" {
+		for _, place := range cs.reserveAmong(r, g, 1, []string{record.Move.To.ID}) {
+			r.ongoingMoves = append(r.ongoingMoves, volumeMove{record.Name, g, place})
+		}
+	}
 	retryDue := !g.moveRetryAt.IsZero() && !r.now.Before(g.moveRetryAt)
 	if g.noNodeFits && len(r.changed) == 0 && !retryDue {
 		r.recheckAt(g.moveRetryAt)
 		return
-	}
-	if g.site == nil {
-		g.site = new(volumes.SiteOf(r.view, cs.volumeSettings, g.first()))
 	}
 	defer cs.nodes.Undo(g.requirements, cs.reserveForFirstReplica(r, g)...)
 	places := cs.reserveAtSite(r, g)

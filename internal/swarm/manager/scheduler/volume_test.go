@@ -221,3 +221,25 @@ func TestRun_aTaskWithABindMountStaysOnItsMachineInATakeover(t *testing.T) {
 		t.Errorf("the task is on %q, want b", got)
 	}
 }
+
+func TestScheduler_holdsThePlaceOfAReplicaWhileItsDataMoves(t *testing.T) {
+	for home, winner := range map[string]string{"b": "db.1", "a": "web.1"} { // the move succeeds, or is undone
+		s := newSwarm(t, ready("a", memory(1)), ready("b", memory(4)))
+		record := func(home string, move *localvolume.Move) {
+			s.do(func(tx *store.Tx) error {
+				return volumes.Put(tx, &localvolume.Record{
+					Name: "data", State: localvolume.Placed, Node: localvolume.Node{ID: home}, Owner: "db", Move: move,
+				})
+			})
+		}
+		s.createDatabase(3)
+		record("a", &localvolume.Move{To: localvolume.Node{ID: "b"}})
+		s.settled()
+		s.create(service("web", 1, reserving(3))...)
+		if node := s.settled().Tasks.Get("web.1").GetNodeId(); node != "" {
+			t.Errorf("web.1 has taken the place on %s during the move", node)
+		}
+		record(home, nil)
+		s.until(winner+" has the place", func(v *store.View) bool { return v.Tasks.Get(winner).GetNodeId() == "b" })
+	}
+}

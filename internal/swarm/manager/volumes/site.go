@@ -144,7 +144,7 @@ func isFirstReplicaAway(v *store.View, s *swarmv1.Service, nodeID string) bool {
 
 func waitForMove(r *localvolume.Record) Site {
 	if r.Move.Automatic && r.Move.Phase == localvolume.Checking && LastFailure(r) != "" {
-		return Site{Unknown: true} // keep the task's reason while the move is tried again
+		return Site{Unknown: true, Record: r} // keep the task's reason while the move is tried again
 	}
 	text := fmt.Sprintf("the volume %s has moved from %s to %s", r.Name, r.Node, r.Move.To)
 	return Site{Wait: extension.VolumeBusyWait(r.Name, text), Record: r}
