@@ -12,7 +12,6 @@ func (s Suite) wiped(t *testing.T) {
 	p := pairs(at, "a:1", "b:1", "c:1")
 	updates := startWatch(t, reader, at)
 	updates.await()
-	must(t, store.Announce(within(t, soon), p[1], s.TTL))
 	for i := range 20 {
 		passing := pairs(at, fmt.Sprintf("z:%d", i+1))
 		must(t, store.Announce(within(t, soon), passing[0], s.TTL))
@@ -21,6 +20,7 @@ func (s Suite) wiped(t *testing.T) {
 	if _, err := reader.List(within(t, soon), at); err != nil { // sees revisions, too
 		t.Error(err)
 	}
+	must(t, store.Announce(within(t, soon), p[1], s.TTL)) // last, because the writes above may take longer than the TTL
 	updates.await(p[1])
 	s.Wipe(t)
 	announceSoon(t, store, p[0])
