@@ -42,6 +42,8 @@ type cluster struct {
 	dir  string // its path is short enough for unix sockets
 	host string // of n1
 	api  *client.Client
+	// ofSkep is set for a swarm with managers of skep.
+	ofSkep bool
 }
 
 // newMachines starts two engines.
@@ -72,6 +74,7 @@ func newManager(t *testing.T) *cluster {
 func newCluster(t *testing.T, ofSkep bool) *cluster {
 	t.Helper()
 	c, l := newMachines(t)
+	c.ofSkep = ofSkep
 	var hosts []string
 	for _, m := range l.Machines() {
 		host := m.Host()

@@ -30,12 +30,10 @@ func readDefinition(t *testing.T, c *cluster, b *browser) {
 	}
 	b.press(t, "Services")
 	b.press(t, "picky")
-	b.wantText(t, "#shortage", "Needs node.labels.tier==gold · here: not set")
+	b.wantText(t, "main", "No node meets the placement constraints of the service.")
 	b.wantText(t, "#definition", "/bin/tiny sleep 1h")
 	b.picture(t, "waiting service")
-	b.press(t, "Label n1")
-	b.fill(t, "Labels", "tier=gold")
-	b.save(t, "Save")
+	labelNodeForPicky(t, c, b)
 	b.wantText(t, "#summary", "2 of 2")
 
 	found, err := c.api.ServiceInspect(t.Context(), "picky", client.ServiceInspectOptions{})
@@ -58,5 +56,25 @@ func readDefinition(t *testing.T, c *cluster, b *browser) {
 	b.picture(t, "definition")
 	if _, err := c.api.ServiceRemove(t.Context(), found.Service.ID, client.ServiceRemoveOptions{}); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// labelNodeForPicky begins and ends on the page of the service. Only skep's managers say what each node lacks.
+func labelNodeForPicky(t *testing.T, c *cluster, b *browser) {
+	t.Helper()
+	if c.ofSkep {
+		b.wantText(t, "#shortage", "Needs node.labels.tier==gold · here: not set")
+		b.press(t, "Label n1")
+	} else {
+		b.press(t, "Nodes")
+		b.press(t, "n1")
+		b.press(t, "Labels")
+		b.wantText(t, "dialog[open]", "Labels") // its field has the same name as the link
+	}
+	b.fill(t, "Labels", "tier=gold")
+	b.save(t, "Save")
+	if !c.ofSkep {
+		b.press(t, "Services")
+		b.press(t, "picky")
 	}
 }
