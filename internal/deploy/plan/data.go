@@ -22,7 +22,7 @@ import (
 // piece is a volume or a path that ties its users to one node.
 type piece struct {
 	Volume
-	users []*user
+	users []*draft
 	// home is the hostname of the node that has the data or must get it, or empty.
 	home string
 	// projectNode is set for a path of a project that is on a node.
@@ -32,8 +32,8 @@ type piece struct {
 	isPerReplica bool
 }
 
-// user is a service of the files, while its data is planned. Its spec is a copy, which gets labels and constraints.
-type user struct {
+// draft is a service of the files, while its data is planned. Its spec is a copy, which gets labels and constraints.
+type draft struct {
 	*stack.Service
 	old *swarm.Service // nil if it is created
 }
@@ -42,25 +42,25 @@ type user struct {
 func (p *planner) planData() {
 	want := *p.want
 	want.Services = nil
-	var users []*user
+	var users []*draft
 	for _, s := range p.want.Services {
-		u := &user{Service: new(*s), old: p.existing(s.Spec.Name)}
-		u.Spec = clone(s.Spec)
-		users, want.Services = append(users, u), append(want.Services, u.Service)
+		service := &draft{Service: new(*s), old: p.existing(s.Spec.Name)}
+		service.Spec = clone(s.Spec)
+		users, want.Services = append(users, service), append(want.Services, service.Service)
 	}
 	p.want = &want
 	pieces := p.findVolumes(users)
 	if p.have.LikeCompose {
-		for _, u := range users {
-			p.addDataLabels(u)
-			p.warnOfLeftData(u)
+		for _, service := range users {
+			p.addDataLabels(service)
+			p.warnOfLeftData(service)
 		}
 		pieces = append(pieces, p.findPaths(users)...)
 		for _, g := range groupsOf(pieces) {
 			p.settle(g)
 		}
-		for _, u := range users {
-			p.leaveToAdmin(u)
+		for _, service := range users {
+			p.leaveToAdmin(service)
 		}
 	}
 	for _, d := range pieces {
@@ -69,15 +69,15 @@ func (p *planner) planData() {
 			p.warn("%s is in use outside this stack, by %s; if that is a database, remove it first", d.Name, words.List(others))
 		}
 		d.Services = nil
-		for _, u := range d.users {
-			d.Services = append(d.Services, u.Spec.Name)
+		for _, service := range d.users {
+			d.Services = append(d.Services, service.Spec.Name)
 		}
 		p.Volumes = append(p.Volumes, d.Volume)
 	}
 }
 
 // findVolumes returns the local volumes of the files, and the anonymous ones that the swarm keeps for their services.
-func (p *planner) findVolumes(users []*user) (pieces []*piece) {
+func (p *planner) findVolumes(users []*draft) (pieces []*piece) {
 	for _, v := range p.want.Volumes {
 		if !v.Local {
 			continue
@@ -97,30 +97,30 @@ func (p *planner) findVolumes(users []*user) (pieces []*piece) {
 		if d.Upload = v.Upload; v.Upload != nil {
 			d.Path = v.Upload.Key.String()
 		}
-		for _, u := range users {
+		for _, service := range users {
 			isBound := func(m localvolume.Mount) bool { return m.Name == v.Name && m.Bound }
-			if slices.ContainsFunc(p.mountsOf(u), isBound) && (u.waits() || v.Upload != nil) {
-				d.users = append(d.users, u)
+			if slices.ContainsFunc(p.mountsOf(service), isBound) && (service.waits() || v.Upload != nil) {
+				d.users = append(d.users, service)
 			}
 		}
 		pieces = append(pieces, d)
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.have.Volumes)) {
 		d := p.newPiece(name)
-		for _, u := range users {
-			if d.Target == "" || !slices.Contains(d.Services, u.Spec.Name) {
+		for _, service := range users {
+			if d.Target == "" || !slices.Contains(d.Services, service.Spec.Name) {
 				continue
 			}
-			s := p.storedService(u.Spec)
+			s := p.storedService(service.Spec)
 			isAtTarget := func(m mount.Mount) bool { return path.Clean(m.Target) == d.Target }
-			isListed := slices.ContainsFunc(u.Spec.TaskTemplate.ContainerSpec.Mounts, isAtTarget)
+			isListed := slices.ContainsFunc(service.Spec.TaskTemplate.ContainerSpec.Mounts, isAtTarget)
 			switch {
 			case localvolume.IsCovered(s.GetSpec().GetTask(), d.Target):
-				p.warn("service %s no longer gets the files of the anonymous volume %s; they stay there", u.Spec.Name, d.Title())
-			case !isListed && slices.ContainsFunc(u.oldMounts(), isAtTarget):
-				p.warn("service %s keeps the files of %s only if its image declares that volume", u.Spec.Name, d.Title())
-			case u.waits():
-				d.users, d.isPerReplica = []*user{u}, !localvolume.HasOneReplica(s)
+				p.warn("service %s no longer gets the files of the anonymous volume %s; they stay there", service.Spec.Name, d.Title())
+			case !isListed && slices.ContainsFunc(service.oldMounts(), isAtTarget):
+				p.warn("service %s keeps the files of %s only if its image declares that volume", service.Spec.Name, d.Title())
+			case service.waits():
+				d.users, d.isPerReplica = []*draft{service}, !localvolume.HasOneReplica(s)
 				pieces = append(pieces, d)
 			}
 		}
@@ -141,43 +141,47 @@ func (p *planner) storedService(spec swarm.ServiceSpec) *swarmv1.Service {
 	return &swarmv1.Service{Spec: stored}
 }
 
-func (p *planner) mountsOf(u *user) []localvolume.Mount {
-	s := p.storedService(u.Spec)
+func (p *planner) mountsOf(service *draft) []localvolume.Mount {
+	s := p.storedService(service.Spec)
 	return localvolume.MountsOfSlot(s, localvolume.FirstSlot(s))
 }
 
-func (u *user) waits() bool {
-	return u.Spec.Labels[skeplabel.VolumePolicy] != string(skeplabel.VolumeLeave)
+func (service *draft) waits() bool {
+	return service.Spec.Labels[skeplabel.VolumePolicy] != string(skeplabel.VolumeLeave)
 }
 
-func (u *user) isGlobal() bool { return u.Spec.Mode.Global != nil || u.Spec.Mode.GlobalJob != nil }
+func (service *draft) isGlobal() bool {
+	return service.Spec.Mode.Global != nil || service.Spec.Mode.GlobalJob != nil
+}
 
 // oldMounts returns the mounts of the deployed service.
-func (u *user) oldMounts() []mount.Mount {
-	if u.old == nil || u.old.Spec.TaskTemplate.ContainerSpec == nil {
+func (service *draft) oldMounts() []mount.Mount {
+	if service.old == nil || service.old.Spec.TaskTemplate.ContainerSpec == nil {
 		return nil
 	}
-	return u.old.Spec.TaskTemplate.ContainerSpec.Mounts
+	return service.old.Spec.TaskTemplate.ContainerSpec.Mounts
 }
 
 // had reports whether the deployed service mounts a volume or a path.
-func (u *user) had(source string) bool { return slices.ContainsFunc(u.oldMounts(), hasSource(source)) }
+func (service *draft) had(source string) bool {
+	return slices.ContainsFunc(service.oldMounts(), hasSource(source))
+}
 
 func hasSource(source string) func(mount.Mount) bool {
 	return func(m mount.Mount) bool { return path.Clean(m.Source) == path.Clean(source) }
 }
 
 // addDataLabels gives the directories of a service a home, and keeps its replicas together. The files have priority.
-func (p *planner) addDataLabels(u *user) {
-	labels := u.Spec.Labels
-	for _, m := range p.mountsOf(u) {
+func (p *planner) addDataLabels(service *draft) {
+	labels := service.Spec.Labels
+	for _, m := range p.mountsOf(service) {
 		if !m.Writes || !m.Bound || localvolume.IsOfSystem(m.Name) {
 			continue
 		}
 		if localvolume.IsDirectory(m.Name) {
 			labels[skeplabel.VolumePolicy] = cmp.Or(labels[skeplabel.VolumePolicy], string(skeplabel.VolumeWait))
 		}
-		if !m.Exclusive && u.waits() && !p.isSpread(u) {
+		if !m.Exclusive && service.waits() && !p.isSpread(service) {
 			labels[skeplabel.SharedData] = cmp.Or(labels[skeplabel.SharedData], "true")
 		}
 	}
@@ -185,39 +189,39 @@ func (p *planner) addDataLabels(u *user) {
 
 // leaveToAdmin adds no label to a service of an earlier release that the user may not change. That would refuse a deploy
 // in which the service stays as it is.
-func (p *planner) leaveToAdmin(u *user) {
-	isEarlier := u.old != nil && u.old.Spec.Labels[skeplabel.Compose] == ""
-	if !isEarlier || p.have.User.IsAdmin() || p.checkSpec(u.old.Spec, p.facts()) == nil {
+func (p *planner) leaveToAdmin(service *draft) {
+	isEarlier := service.old != nil && service.old.Spec.Labels[skeplabel.Compose] == ""
+	if !isEarlier || p.have.User.IsAdmin() || p.checkSpec(service.old.Spec, p.facts()) == nil {
 		return
 	}
 	for _, label := range []string{skeplabel.Compose, skeplabel.VolumePolicy, skeplabel.SharedData, projectpath.Label} {
-		if u.old.Spec.Labels[label] == "" {
-			delete(u.Spec.Labels, label)
+		if service.old.Spec.Labels[label] == "" {
+			delete(service.Spec.Labels, label)
 		}
 	}
-	p.warn("service %s does not keep its directories and anonymous volumes until an admin deploys the stack", u.Spec.Name)
+	p.warn("service %s does not keep its directories and anonymous volumes until an admin deploys the stack", service.Spec.Name)
 }
 
 // isSpread reports whether the files ask for replicas on several nodes, or replicas have data of their own there already.
-func (p *planner) isSpread(u *user) bool {
-	placement := u.Spec.TaskTemplate.Placement
-	if placement.MaxReplicas > 0 || len(placement.Preferences) > 0 || hasHostPort(u.Spec) {
+func (p *planner) isSpread(service *draft) bool {
+	placement := service.Spec.TaskTemplate.Placement
+	if placement.MaxReplicas > 0 || len(placement.Preferences) > 0 || hasHostPort(service.Spec) {
 		return true
 	}
-	if u.old == nil || u.old.Spec.Labels[skeplabel.SharedData] == "true" {
+	if service.old == nil || service.old.Spec.Labels[skeplabel.SharedData] == "true" {
 		return false
 	}
-	return slices.ContainsFunc(p.mountsOf(u), func(m localvolume.Mount) bool {
-		return m.Writes && len(p.nodesThatRan(u, m.Name)) > 1
+	return slices.ContainsFunc(p.mountsOf(service), func(m localvolume.Mount) bool {
+		return m.Writes && len(p.nodesThatRan(service, m.Name)) > 1
 	})
 }
 
 // nodesThatRan returns the nodes on which the replicas of a service have last run with a source, in the order of slots.
-func (p *planner) nodesThatRan(u *user, source string) (hostnames []string) {
+func (p *planner) nodesThatRan(service *draft, source string) (hostnames []string) {
 	last := map[int]extension.Task{}
 	for _, t := range p.have.Tasks {
 		hasRun := t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
-		isOwn := u.old != nil && t.ServiceID == u.old.ID && t.Spec.ContainerSpec != nil
+		isOwn := service.old != nil && t.ServiceID == service.old.ID && t.Spec.ContainerSpec != nil
 		isNewer := !t.CreatedAt.Before(last[t.Slot].CreatedAt)
 		if hasRun && isOwn && isNewer && slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, hasSource(source)) {
 			last[t.Slot] = t
@@ -234,14 +238,14 @@ func (p *planner) nodesThatRan(u *user, source string) (hostnames []string) {
 }
 
 // warnOfLeftData warns if a service gets other data at a path in its container.
-func (p *planner) warnOfLeftData(u *user) {
-	mounts := u.Spec.TaskTemplate.ContainerSpec.Mounts
-	for _, old := range u.oldMounts() {
+func (p *planner) warnOfLeftData(service *draft) {
+	mounts := service.Spec.TaskTemplate.ContainerSpec.Mounts
+	for _, old := range service.oldMounts() {
 		isReplaced := slices.ContainsFunc(mounts, func(m mount.Mount) bool { return m.Target == old.Target })
 		isKept := slices.ContainsFunc(mounts, func(m mount.Mount) bool { return fullSource(m) == fullSource(old) })
 		if old.Source != "" && isReplaced && !isKept {
 			p.warn("service %s no longer gets the files of %s in %s; they stay where they are",
-				u.Spec.Name, fullSource(old), old.Target)
+				service.Spec.Name, fullSource(old), old.Target)
 		}
 	}
 }

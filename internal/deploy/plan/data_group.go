@@ -20,7 +20,7 @@ import (
 // group is data that must be on one node, and the services that mount it.
 type group struct {
 	pieces []*piece
-	users  []*user
+	users  []*draft
 }
 
 // groupsOf joins the pieces that one service mounts, and directories that contain each other.
@@ -35,7 +35,7 @@ func groupsOf(pieces []*piece) (groups []*group) {
 			d := g.pieces[i]
 			grouped[d], g.users = true, appendNew(g.users, d.users...)
 			for _, other := range pieces {
-				hasSameUser := slices.ContainsFunc(other.users, func(u *user) bool { return slices.Contains(d.users, u) })
+				hasSameUser := slices.ContainsFunc(other.users, func(service *draft) bool { return slices.Contains(d.users, service) })
 				if (hasSameUser && !other.isPerReplica) || overlap(d.Name, other.Name) {
 					g.pieces = appendNew(g.pieces, other)
 				}
@@ -51,7 +51,7 @@ func (d *piece) isPath() bool { return localvolume.IsDirectory(d.Name) }
 func (d *piece) isNewUpload() bool { return d.Upload != nil && d.Upload.IsNew }
 
 func (d *piece) hasNewUser() bool {
-	return d.Target == "" && slices.ContainsFunc(d.users, func(u *user) bool { return !u.had(d.Name) })
+	return d.Target == "" && slices.ContainsFunc(d.users, func(service *draft) bool { return !service.had(d.Name) })
 }
 
 // settle finds the node of a group, and plans its new data there. It leaves a group of new named volumes to the scheduler.
@@ -132,9 +132,9 @@ func (p *planner) homeOf(g *group, eligible []string) string {
 
 // pinnedTo returns the services of the group that are constrained to a node so far.
 func (g *group) pinnedTo(node string) (names []string) {
-	for _, u := range g.users {
-		if u.hadConstraint("node.hostname==" + node) {
-			names = append(names, u.Spec.Name)
+	for _, service := range g.users {
+		if service.hadConstraint("node.hostname==" + node) {
+			names = append(names, service.Spec.Name)
 		}
 	}
 	return names
@@ -167,7 +167,9 @@ func (p *planner) rank(g *group, n swarm.Node) []int {
 // lacks returns what a node would need for the volume of a path, or "".
 func (d *piece) lacks(n swarm.Node) string {
 	isPart := func(m mount.Mount) bool { return m.Source == d.Name && m.VolumeOptions.Subpath != "" }
-	mountsPart := func(u *user) bool { return slices.ContainsFunc(u.Spec.TaskTemplate.ContainerSpec.Mounts, isPart) }
+	mountsPart := func(service *draft) bool {
+		return slices.ContainsFunc(service.Spec.TaskTemplate.ContainerSpec.Mounts, isPart)
+	}
 	isBefore := func(has, needed string) bool { return semver.Compare(semver.MajorMinor("v"+has), needed) < 0 }
 	switch engine := n.Description.Engine; {
 	case isBefore(engine.Labels[skeplabel.Version], "v0.3"):
@@ -192,15 +194,15 @@ func (p *planner) checkUpload(d *piece, n swarm.Node) {
 // neither the node of a project, nor directories that contain each other. It moves no service of an earlier release.
 func (g *group) pin(d *piece, node string) {
 	isNested := slices.ContainsFunc(g.pieces, func(other *piece) bool { return other != d && overlap(d.Name, other.Name) })
-	hasStandby := slices.ContainsFunc(d.users, func(u *user) bool { return u.Spec.Labels[skeplabel.Standby] != "" })
+	hasStandby := slices.ContainsFunc(d.users, func(service *draft) bool { return service.Spec.Labels[skeplabel.Standby] != "" })
 	if hasStandby && d.isWritten && !isNested {
 		return // its record keeps them there until a failover
 	}
-	for _, u := range d.users {
-		wasPinned := u.old != nil && u.old.Spec.Labels[pinnedLabel] != ""
-		if d.projectNode != "" || (isNested && (wasPinned || !u.had(d.Name))) {
-			u.Spec.Labels[pinnedLabel] = "true"
-			u.constrain("node.hostname==" + node)
+	for _, service := range d.users {
+		wasPinned := service.old != nil && service.old.Spec.Labels[pinnedLabel] != ""
+		if d.projectNode != "" || (isNested && (wasPinned || !service.had(d.Name))) {
+			service.Spec.Labels[pinnedLabel] = "true"
+			service.constrain("node.hostname==" + node)
 		}
 	}
 }
@@ -221,8 +223,8 @@ func (p *planner) link(g *group, node string) {
 	if len(g.users) < 2 && linked.Constraints == nil {
 		return
 	}
-	for _, u := range g.users {
-		linked.Constraints = appendNew(linked.Constraints, constraint.Expressions(p.storedService(u.Spec).GetSpec().GetTask())...)
+	for _, service := range g.users {
+		linked.Constraints = appendNew(linked.Constraints, constraint.Expressions(p.storedService(service.Spec).GetSpec().GetTask())...)
 	}
 	text, _ := json.Marshal(linked) // it has only strings
 	for _, name := range g.names() {
@@ -231,17 +233,17 @@ func (p *planner) link(g *group, node string) {
 }
 
 func (g *group) names() (names []string) {
-	for _, u := range g.users {
-		names = append(names, u.Spec.Name)
+	for _, service := range g.users {
+		names = append(names, service.Spec.Name)
 	}
 	return names
 }
 
 // suitableNodes returns the nodes that meet the constraints and platforms of all users.
-func (p *planner) suitableNodes(users ...*user) []swarm.Node {
+func (p *planner) suitableNodes(users ...*draft) []swarm.Node {
 	nodes := slices.Clone(p.have.NodeList)
-	for _, u := range users {
-		task := p.storedService(u.Spec).GetSpec().GetTask()
+	for _, service := range users {
+		task := p.storedService(service.Spec).GetSpec().GetTask()
 		constraints, _ := constraint.OfTask(task) // planService reports the error
 		nodes = slices.DeleteFunc(nodes, func(n swarm.Node) bool {
 			stored := storedNode(n)

@@ -16,29 +16,29 @@ import (
 
 // findPaths returns the mounted paths that are data, or belong to the project's node. For any other path, it keeps the
 // service away from the nodes that lack it.
-func (p *planner) findPaths(users []*user) (pieces []*piece) {
+func (p *planner) findPaths(users []*draft) (pieces []*piece) {
 	var written []string
-	for _, u := range users {
-		for _, m := range p.mountsOf(u) {
+	for _, service := range users {
+		for _, m := range p.mountsOf(service) {
 			if m.WritesAtHome() && p.isLocalDirectory(m.Name) {
 				written = append(written, m.Name)
 			}
 		}
 	}
 	byPath := map[string]*piece{}
-	for _, u := range users {
-		for _, b := range u.Binds {
-			if slices.ContainsFunc(u.oldMounts(), func(m mount.Mount) bool { return hasSource(b.Source)(m) && createsPath(m) }) {
-				u.createPath(b.Source) // any change of a mount would restart the service
+	for _, service := range users {
+		for _, b := range service.Binds {
+			if slices.ContainsFunc(service.oldMounts(), func(m mount.Mount) bool { return hasSource(b.Source)(m) && createsPath(m) }) {
+				service.createPath(b.Source) // any change of a mount would restart the service
 			}
 			touchesData := slices.ContainsFunc(written, func(other string) bool { return overlap(b.Source, other) })
-			isData := touchesData && !localvolume.IsOfSystem(b.Source) && u.waits() && !u.isGlobal()
+			isData := touchesData && !localvolume.IsOfSystem(b.Source) && service.waits() && !service.isGlobal()
 			if !isData && b.Node == "" {
-				p.lookFor(u, b)
+				p.lookFor(service, b)
 				continue
 			}
 			d := cmp.Or(byPath[b.Source], p.newPiece(b.Source))
-			d.users, d.projectNode = appendNew(d.users, u), cmp.Or(d.projectNode, b.Node)
+			d.users, d.projectNode = appendNew(d.users, service), cmp.Or(d.projectNode, b.Node)
 			d.isWritten, byPath[b.Source] = slices.Contains(written, b.Source), d
 		}
 	}
@@ -71,16 +71,16 @@ func isMissing(f volumestatus.Found) bool { return f.Error == "" && !f.Exists }
 func isSilent(f volumestatus.Found) bool  { return f.Error != "" && !f.Blind }
 
 // lookFor handles a path of which any node's copy will do. An empty directory counts only if no node has more.
-func (p *planner) lookFor(u *user, b stack.Bind) {
-	eligible := hostnamesOf(p.suitableNodes(u))
+func (p *planner) lookFor(service *draft, b stack.Bind) {
+	eligible := hostnamesOf(p.suitableNodes(service))
 	having := intersect(eligible, p.nodesWhere(b.Source, hasFiles))
 	if len(having) == 0 || localvolume.IsOfSystem(b.Source) {
 		having = intersect(eligible, p.nodesWhere(b.Source, exists))
 	}
 	missing := intersect(eligible, p.nodesWhere(b.Source, isMissing))
-	isNew := len(p.nodesThatRan(u, b.Source)) == 0
-	if isNew && len(missing) > 0 && (u.isGlobal() || len(having) == 0) {
-		p.create(u, b.Source, missing)
+	isNew := len(p.nodesThatRan(service, b.Source)) == 0
+	if isNew && len(missing) > 0 && (service.isGlobal() || len(having) == 0) {
+		p.create(service, b.Source, missing)
 		p.warn("%s does not exist on %s; as with Compose, an empty directory is created", b.Source, words.List(missing))
 		return
 	}
@@ -88,26 +88,26 @@ func (p *planner) lookFor(u *user, b stack.Bind) {
 	answering := p.nodesWhere(b.Source, func(f volumestatus.Found) bool { return f.Error == "" })
 	for _, node := range eligible {
 		exclusion := "node.hostname!=" + node
-		mayExclude := u.hadConstraint(exclusion) || (isNew && slices.Contains(answering, node) && !u.isGlobal())
+		mayExclude := service.hadConstraint(exclusion) || (isNew && slices.Contains(answering, node) && !service.isGlobal())
 		if mayExclude && !slices.Contains(having, node) {
-			u.constrain(exclusion)
-			p.note("service %s runs only where %s is: on %s", u.Spec.Name, b.Source, cmp.Or(words.List(having), "no node now"))
+			service.constrain(exclusion)
+			p.note("service %s runs only where %s is: on %s", service.Spec.Name, b.Source, cmp.Or(words.List(having), "no node now"))
 		}
 	}
 }
 
 // create lets the engine create a directory that some nodes lack, unless the files forbid that.
-func (p *planner) create(u *user, source string, nodes []string) {
-	if slices.ContainsFunc(u.Binds, func(b stack.Bind) bool { return b.Source == source && !b.MayCreate }) {
-		p.refuse("service %s: %s does not exist on %s, and create_host_path is false", u.Spec.Name, source, words.List(nodes))
+func (p *planner) create(service *draft, source string, nodes []string) {
+	if slices.ContainsFunc(service.Binds, func(b stack.Bind) bool { return b.Source == source && !b.MayCreate }) {
+		p.refuse("service %s: %s does not exist on %s, and create_host_path is false", service.Spec.Name, source, words.List(nodes))
 	}
-	u.createPath(source)
+	service.createPath(source)
 }
 
 func createsPath(m mount.Mount) bool { return m.BindOptions != nil && m.BindOptions.CreateMountpoint }
 
-func (u *user) createPath(source string) {
-	mounts := u.Spec.TaskTemplate.ContainerSpec.Mounts
+func (service *draft) createPath(source string) {
+	mounts := service.Spec.TaskTemplate.ContainerSpec.Mounts
 	for i, m := range mounts {
 		if hasSource(source)(m) {
 			mounts[i].BindOptions = cmp.Or(m.BindOptions, &mount.BindOptions{})
@@ -116,14 +116,14 @@ func (u *user) createPath(source string) {
 	}
 }
 
-func (u *user) constrain(expression string) {
-	placement := u.Spec.TaskTemplate.Placement
+func (service *draft) constrain(expression string) {
+	placement := service.Spec.TaskTemplate.Placement
 	placement.Constraints = appendNew(placement.Constraints, expression)
 }
 
-func (u *user) hadConstraint(expression string) bool {
-	return u.old != nil &&
-		slices.Contains(cmp.Or(u.old.Spec.TaskTemplate.Placement, &swarm.Placement{}).Constraints, expression)
+func (service *draft) hadConstraint(expression string) bool {
+	return service.old != nil &&
+		slices.Contains(cmp.Or(service.old.Spec.TaskTemplate.Placement, &swarm.Placement{}).Constraints, expression)
 }
 
 func intersect(a, b []string) []string {
@@ -133,8 +133,8 @@ func intersect(a, b []string) []string {
 // locate finds the home of a directory that the swarm has not recorded. It stays empty unless the data decides.
 func (p *planner) locate(d *piece, eligible []string) {
 	var ran []string
-	for _, u := range d.users {
-		ran = appendNew(ran, p.nodesThatRan(u, d.Name)...)
+	for _, service := range d.users {
+		ran = appendNew(ran, p.nodesThatRan(service, d.Name)...)
 	}
 	having := p.nodesWhere(d.Name, hasFiles)
 	if usable := intersect(having, eligible); len(usable) > 0 {
@@ -190,8 +190,8 @@ func (p *planner) settlePath(d *piece, node string) {
 			d.Name, words.List(elsewhere), node)
 	default:
 		d.Planned = node
-		for _, u := range d.users {
-			p.create(u, d.Name, []string{node})
+		for _, service := range d.users {
+			p.create(service, d.Name, []string{node})
 		}
 	}
 }

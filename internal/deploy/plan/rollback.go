@@ -28,7 +28,7 @@ func NewRollback(name string, release *history.Release, have *State) (*Plan, err
 		p.want.Services = append(p.want.Services, &stack.Service{Spec: clone(s.Spec), After: s.After})
 	}
 	for _, s := range p.want.Services {
-		p.restore(&user{Service: s, old: p.existing(s.Spec.Name)}, release.Versions)
+		p.restore(&draft{Service: s, old: p.existing(s.Spec.Name)}, release.Versions)
 	}
 	p.planServices()
 	for _, recorded := range release.Services {
@@ -48,21 +48,21 @@ func NewRollback(name string, release *history.Release, have *State) (*Plan, err
 }
 
 // restore adapts a recorded service to what does not go back. versions is history.Release.Versions.
-func (p *planner) restore(u *user, versions map[string]uint64) {
-	for _, c := range referencesOf(u.Spec) {
-		p.restoreContent(u, c, versions[c.ID])
+func (p *planner) restore(service *draft, versions map[string]uint64) {
+	for _, c := range referencesOf(service.Spec) {
+		p.restoreContent(service, c, versions[c.ID])
 	}
-	u.Spec.TaskTemplate.ForceUpdate = 0
-	delete(u.Spec.Labels, skeplabel.LinkedLabel)
-	if u.old != nil {
-		u.Spec.TaskTemplate.ForceUpdate = u.old.Spec.TaskTemplate.ForceUpdate
-		p.keepDataLabels(u)
+	service.Spec.TaskTemplate.ForceUpdate = 0
+	delete(service.Spec.Labels, skeplabel.LinkedLabel)
+	if service.old != nil {
+		service.Spec.TaskTemplate.ForceUpdate = service.old.Spec.TaskTemplate.ForceUpdate
+		p.keepDataLabels(service)
 	} else {
-		p.note("service %s was removed since; if it has anonymous volumes, they start empty", u.Spec.Name)
+		p.note("service %s was removed since; if it has anonymous volumes, they start empty", service.Spec.Name)
 	}
-	p.skipJobs(u.Spec)
-	p.listData(u)
-	p.warnOfLeftData(u)
+	p.skipJobs(service.Spec)
+	p.listData(service)
+	p.warnOfLeftData(service)
 }
 
 // referencesOf returns the secrets and configs of a spec.
@@ -88,29 +88,29 @@ func (p *planner) findContent(c Content) (Stored, bool) {
 }
 
 // restoreContent chooses the secret or config that has the name of a recorded one now.
-func (p *planner) restoreContent(u *user, c Content, version uint64) {
+func (p *planner) restoreContent(service *draft, c Content, version uint64) {
 	if has, exists := p.findContent(c); exists && (has.ID != c.ID || has.Version != version) {
 		p.warn("%s %s was changed after deploy %d, and does not go back", c.Kind, c.Name, p.Restores)
-		p.checkChangedContent(u, has)
+		p.checkChangedContent(service, has)
 		c.ID = has.ID
 	}
 	p.contents[string(c.Kind)+" "+c.Name] = c
 }
 
 // keepDataLabels keeps the labels that describe a service's data, since that does not go back.
-func (p *planner) keepDataLabels(u *user) {
-	labels, old := u.Spec.Labels, u.old.Spec.Labels
-	p.linked[u.Spec.Name] = old[skeplabel.LinkedLabel]
+func (p *planner) keepDataLabels(service *draft) {
+	labels, old := service.Spec.Labels, service.old.Spec.Labels
+	p.linked[service.Spec.Name] = old[skeplabel.LinkedLabel]
 	if labels[projectpath.Label] != "" && labels[projectpath.Label] != old[projectpath.Label] {
-		labels[projectpath.Label] = projectpath.Restored(p.Stack, u.Spec, u.old.Spec)
+		labels[projectpath.Label] = projectpath.Restored(p.Stack, service.Spec, service.old.Spec)
 	}
-	container := u.Spec.TaskTemplate.ContainerSpec
-	files := cmp.Or(u.old.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Labels[stack.FilesLabel]
+	container := service.Spec.TaskTemplate.ContainerSpec
+	files := cmp.Or(service.old.Spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{}).Labels[stack.FilesLabel]
 	if recorded := container.Labels[stack.FilesLabel]; recorded != "" && files != "" {
 		container.Labels[stack.FilesLabel] = files
 		if recorded != files {
 			p.warn("service %s keeps the project's files that a later deploy has sent to its volumes; "+
-				"to get the earlier ones, deploy them", u.Spec.Name)
+				"to get the earlier ones, deploy them", service.Spec.Name)
 		}
 	}
 }
@@ -145,8 +145,8 @@ func (p *planner) isAwaitedInVain(name string) bool {
 }
 
 // listData adds the data of a service to the plan, which then shows a volume that would start empty.
-func (p *planner) listData(u *user) {
-	for _, m := range p.mountsOf(u) {
+func (p *planner) listData(service *draft) {
+	for _, m := range p.mountsOf(service) {
 		v, isKnown := p.have.Volumes[m.Name]
 		if !m.Bound || !isKnown && localvolume.IsDirectory(m.Name) {
 			continue
@@ -156,8 +156,8 @@ func (p *planner) listData(u *user) {
 			v.Name, v.Services = m.Name, nil
 			i, p.Volumes = len(p.Volumes), append(p.Volumes, v)
 		}
-		if u.waits() {
-			p.Volumes[i].Services = appendNew(p.Volumes[i].Services, u.Spec.Name)
+		if service.waits() {
+			p.Volumes[i].Services = appendNew(p.Volumes[i].Services, service.Spec.Name)
 		}
 	}
 }

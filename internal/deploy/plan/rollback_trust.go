@@ -27,16 +27,16 @@ func withoutJobs(release history.Release) *history.Release {
 
 // checkChangedContent refuses to give a service that needs an admin a secret or config that a deployer may have changed.
 // Managers protect the data from deployers only while such a service uses it, and not while the history names it.
-func (p *planner) checkChangedContent(u *user, changed Stored) {
-	if changed.Labels[stack.Label] == "" || !p.needsAdmin(u.Spec) {
+func (p *planner) checkChangedContent(service *draft, changed Stored) {
+	if changed.Labels[stack.Label] == "" || !p.needsAdmin(service.Spec) {
 		return
 	}
 	isChanged := func(c Content) bool { return c.ID == changed.ID }
-	if u.old != nil && p.needsAdmin(u.old.Spec) && slices.ContainsFunc(referencesOf(u.old.Spec), isChanged) {
+	if service.old != nil && p.needsAdmin(service.old.Spec) && slices.ContainsFunc(referencesOf(service.old.Spec), isChanged) {
 		return
 	}
 	p.refuse("service %s has settings that need an admin, and %s %s was changed after deploy %d, perhaps by a deployer; "+
-		"deploy from files", u.Spec.Name, changed.Kind, changed.Name, p.Restores)
+		"deploy from files", service.Spec.Name, changed.Kind, changed.Name, p.Restores)
 }
 
 // needsAdmin reports whether no grant of ports and networks would let a deployer of the stack store a spec.

@@ -33,6 +33,7 @@ var deployerLabels = map[labelOn]bool{
 	{skeplabel.VolumePolicy, skeplabel.OnService}: true,
 	{skeplabel.Standby, skeplabel.OnService}:      true,
 	{skeplabel.SharedData, skeplabel.OnService}:   true,
+	{skeplabel.Data, skeplabel.OnService}:         true,
 	{skeplabel.Compose, skeplabel.OnService}:      true,
 	{skeplabel.LocalImage, skeplabel.OnService}:   true,
 	{skeplabel.Run, skeplabel.OnService}:          true, // with harmless options

@@ -36,6 +36,8 @@ type Capabilities struct {
 	History bool
 	// Held is set if the node, as the leader, supports skeplabel.HeldLabel. Other leaders would start the service.
 	Held bool
+	// StackData is set if the node moves directories and, as the leader, keeps the data of a stack together.
+	StackData bool
 	// MovesVolumes is set if managers can copy volumes from and to the node.
 	MovesVolumes bool
 	// Networks is set if the node has skep's overlay networks. The fields below are empty without it.
@@ -103,6 +105,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.OneOffs = true
 	case kind == pluginServiceLabel && name == skeplabel.HeldLabel:
 		c.Held = true
+	case kind == pluginServiceLabel && name == skeplabel.Data:
+		c.StackData = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketCluster:
 		c.Socket = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketRead:
@@ -140,6 +144,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.Compose, pluginServiceLabel, skeplabel.Compose)
 	add(c.OneOffs, pluginServiceLabel, skeplabel.OneOff)
 	add(c.Held, pluginServiceLabel, skeplabel.HeldLabel)
+	add(c.StackData, pluginServiceLabel, skeplabel.Data)
 	add(c.Socket, pluginTaskSocket, skeplabel.SocketCluster)
 	add(c.ReadSocket, pluginTaskSocket, skeplabel.SocketRead)
 	add(c.History, pluginHistory, "skep")

@@ -31,8 +31,10 @@ type Mount struct {
 	// first one's volume without the label skep.shared-data, use the copy of any node instead.
 	Bound bool
 	// NeedsHome is set if this mount makes the managers record a home. For a directory, that takes a writer with the
-	// label skep.volume-policy=wait. A one-off only follows the home of its service, and never owns data.
+	// label skep.volume-policy=wait, or IsDataPath. A one-off only follows the home of its service, and never owns data.
 	NeedsHome bool
+	// IsDataPath is set if the service lists the path in skeplabel.DataPaths.
+	IsDataPath bool
 	// CreatesPath is set if the engine creates a directory that is missing.
 	CreatesPath bool
 }
@@ -101,12 +103,15 @@ func mounts(
 		all[i].Writes = all[i].Writes || !m.GetReadonly()
 		all[i].CreatesPath = m.GetBindOptions().GetCreatemountpoint()
 	}
+	dataPaths := skeplabel.DataPaths.In(s.GetSpec().GetAnnotations().GetLabels())
 	for i := range all {
 		m := &all[i]
 		isLabeled := skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) == skeplabel.VolumeWait
 		writesAtHome := m.Exclusive || slot == FirstSlot(s) || skeplabel.SharesData(s.GetSpec().GetAnnotations())
 		m.Bound = !isGlobal(s) && (!m.Writes || writesAtHome)
-		m.NeedsHome = m.Bound && !skeplabel.IsOneOff(s) && (!IsDirectory(m.Name) || (m.Writes && isLabeled && !IsOfSystem(m.Name)))
+		m.IsDataPath = IsDirectory(m.Name) && slices.Contains(dataPaths, m.Name)
+		isData := !IsDirectory(m.Name) || m.IsDataPath || (m.Writes && isLabeled)
+		m.NeedsHome = m.Bound && !skeplabel.IsOneOff(s) && isData && !IsOfSystem(m.Name)
 	}
 	return all
 }

@@ -32,6 +32,9 @@ type Record struct {
 	Created bool `json:"created,omitempty"`
 	// Claimant is the last such task. Storing it outdates any earlier answer that the volume does not exist.
 	Claimant string `json:"claimant,omitempty"`
+	// Reserved is set if a deploy has chosen Node for a directory that does not exist yet. The home then stays even if
+	// no task starts there.
+	Reserved bool `json:"reserved,omitempty"`
 	// Token is Facts.Token of the current data. While it is empty, the data is known only by its name.
 	Token string `json:"token,omitempty"`
 	// Writer is a container that is no task, and has written to the data since before a service did. Writers wait.

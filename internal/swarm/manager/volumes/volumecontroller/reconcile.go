@@ -157,7 +157,7 @@ func (v *volume) checkClaim(r *localvolume.Record, a answer) {
 		return isThere(t) && volumes.HasStarted(t) && (tasks.Occupies(t) || a.reach == closed)
 	})
 	switch {
-	case r.Created:
+	case r.Created, r.Reserved:
 	case len(volumes.Occupants(v.view, r.Node.ID, v.name)) > 0:
 		v.incomplete.Store(true) // the task may be of a removed service
 	case a.reach != answered && (a.reach != closed || !v.anyTask(isThere)):
