@@ -34,7 +34,7 @@ func (w *workload) addMounts() {
 		case mount.TypeVolume:
 			w.addVolume(m, cmp.Or(v.Volume, &types.ServiceVolumeVolume{}))
 		case mount.TypeBind:
-			i := slices.IndexFunc(w.paths, func(p *pathMount) bool { return p.user == w && p.Target == v.Target })
+			i := slices.IndexFunc(w.paths, func(p *pathMount) bool { return p.service == w && p.Target == v.Target })
 			switch {
 			case i >= 0 && w.paths[i].isCopy:
 				w.addCopies(w.paths[i])

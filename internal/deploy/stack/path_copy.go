@@ -42,7 +42,7 @@ type mountedFile struct {
 // isDataFile reports whether a file that is mounted writable looks like data, such as a database or a store of keys.
 // Many Compose files mount their configuration without :ro.
 func (m *pathMount) isDataFile() bool {
-	if m.wasCopy() || !m.user.hasPlaces() {
+	if m.wasCopy() || !m.service.hasPlaces() {
 		return m.info.Size() == 0
 	}
 	files, err := m.read()
@@ -52,7 +52,7 @@ func (m *pathMount) isDataFile() bool {
 
 // wasCopy reports whether the deployed service has configs in place of the mount.
 func (m *pathMount) wasCopy() bool {
-	c := m.user.deployed()
+	c := m.service.deployed()
 	isFile := func(r *swarm.ConfigReference) bool { return r.File != nil && r.File.Name == m.Target }
 	isDirectory := func(o mount.Mount) bool { return o.Target == m.Target && o.Type == mount.TypeTmpfs && o.ReadOnly }
 	return slices.ContainsFunc(c.Configs, isFile) || slices.ContainsFunc(c.Mounts, isDirectory)
@@ -61,7 +61,7 @@ func (m *pathMount) wasCopy() bool {
 // tryCopy reads the source of a mount if it is to become configs, which tie a task to no node. That is so for small
 // files that the project only supplies. isPlaced is set if the path has a place that must not change.
 func (t *translator) tryCopy(m *pathMount, isPlaced bool) bool {
-	w := m.user
+	w := m.service
 	isShared := w.hasPlaces() && t.touchesData(m.key)
 	around, _ := t.before.Find(m.key) // a volume that is filled already may lack a file
 	needsFolder := (m.ReadOnly && !isShared) || !w.hasPlaces()

@@ -24,7 +24,7 @@ func (t *translator) recall() {
 	for _, m := range t.paths {
 		for _, v := range t.target.Data {
 			_, isDeployed := t.target.Deployed[v.Owner]
-			isUnused := v.Owner == t.scoped(m.user.Name) && v.Current != nil && (!isDeployed || len(v.Services) == 0)
+			isUnused := v.Owner == t.scoped(m.service.Name) && v.Current != nil && (!isDeployed || len(v.Services) == 0)
 			switch {
 			case v.State == localvolume.GivenUp:
 			case v.Name == projectpath.VolumeName(t.stack.Name, m.key) && !deployed.TouchesDirectory(m.key):
@@ -58,8 +58,8 @@ func (t *translator) recallServices() {
 		}
 	}
 	for _, m := range t.paths {
-		isLabeled := t.target.Deployed[t.scoped(m.user.Name)].Labels[projectpath.Label] != ""
-		for _, old := range m.user.deployed().Mounts {
+		isLabeled := t.target.Deployed[t.scoped(m.service.Name)].Labels[projectpath.Label] != ""
+		for _, old := range m.service.deployed().Mounts {
 			if !isLabeled && old.Target == m.Target && m.key.MayBe(old.Source) {
 				t.before.Add(m.key, projectpath.Place{Source: old.Source})
 			}
@@ -125,5 +125,5 @@ func (t *translator) followHomes() {
 func (t *translator) isBestMatch(m *pathMount, directory string) bool {
 	isLonger := func(o *pathMount) bool { return len(o.key) > len(m.key) && o.key.MayBe(directory) }
 	isAbsolute := func(v types.ServiceVolumeConfig) bool { return v.Source == directory && v.Target != m.Target }
-	return m.key.MayBe(directory) && !slices.ContainsFunc(t.paths, isLonger) && !slices.ContainsFunc(m.user.Volumes, isAbsolute)
+	return m.key.MayBe(directory) && !slices.ContainsFunc(t.paths, isLonger) && !slices.ContainsFunc(m.service.Volumes, isAbsolute)
 }

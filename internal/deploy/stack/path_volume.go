@@ -54,18 +54,18 @@ func (t *translator) addFiles() {
 			err = cmp.Or(u.Unreadable, m.checkSeed())
 		}
 		if err != nil {
-			m.user.refuse(fmt.Sprintf("%s cannot be copied into a volume: %v", m.key, err), "volumes")
+			m.service.refuse(fmt.Sprintf("%s cannot be copied into a volume: %v", m.key, err), "volumes")
 		}
 		switch {
 		case u.Seed != "" && t.target.GitError != nil:
-			m.user.refuse(fmt.Sprintf("cannot tell which files of %s follow the deploy: %v", m.key, t.target.GitError), "volumes")
+			m.service.refuse(fmt.Sprintf("cannot tell which files of %s follow the deploy: %v", m.key, t.target.GitError), "volumes")
 		case u.IsNew:
 			place.Seed = u.Seed
 		case u.Count == 0 && place.Supplied != "":
 			t.warn("%s has no files here, so its volume keeps those of the last deploy", m.key)
 		case u.Seed == "", u.Seed == place.Seed:
 		case u.Supplied != "" && place.Written && !t.before.Places[m.key].Written:
-			m.user.refuse(m.key.String()+" was read-only so far, and its volume would lose the files that Git does not track; "+
+			m.service.refuse(m.key.String()+" was read-only so far, and its volume would lose the files that Git does not track; "+
 				"give the directory another name", "volumes")
 		default:
 			t.warn("%s has new or changed files here, which are not sent: its volume is data, and was filled once. "+
@@ -89,7 +89,7 @@ func (t *translator) wholeOf(m *pathMount) *pathMount {
 	for key := range t.layout.Places {
 		rest, isInside := m.key.In(key)
 		if isInside && rest != "" && t.layout.Places[m.key].Source == projectpath.VolumeName(t.stack.Name, key) {
-			whole := &pathMount{user: m.user, key: key}
+			whole := &pathMount{service: m.service, key: key}
 			whole.Source = filepath.Join(m.Source, strings.Repeat("../", strings.Count(rest, "/")+1))
 			return whole.open()
 		}
@@ -143,7 +143,7 @@ func (t *translator) filesOf(m *pathMount) *projectpath.Files {
 		return key == ".git" || (hasPlace && place.Source != t.layout.Places[m.key].Source)
 	}
 	for _, other := range t.paths {
-		if !other.isCopy && other.user.hasPlaces() && t.layout.Places[other.key].IsVolume() {
+		if !other.isCopy && other.service.hasPlaces() && t.layout.Places[other.key].IsVolume() {
 			f.Mounted = append(f.Mounted, other.key)
 		}
 	}

@@ -20,8 +20,8 @@ import (
 // pathMount is the mount of a path of the project.
 type pathMount struct {
 	types.ServiceVolumeConfig
-	user *workload
-	key  projectpath.Key
+	service *workload
+	key     projectpath.Key
 	// files has the source under name. It is nil, like info, if the source does not exist here.
 	files fs.FS
 	name  string
@@ -39,7 +39,7 @@ func (w *workload) findPath(v types.ServiceVolumeConfig) *pathMount {
 	if v.Type != types.VolumeTypeBind || written == "" || path.IsAbs(written) || filepath.IsAbs(written) {
 		return nil
 	}
-	m := &pathMount{ServiceVolumeConfig: v, user: w, key: projectpath.Key(path.Clean(written))}
+	m := &pathMount{ServiceVolumeConfig: v, service: w, key: projectpath.Key(path.Clean(written))}
 	// The paths of an included file are relative to that file.
 	if relative, err := filepath.Rel(w.project.WorkingDir, v.Source); err == nil && !projectpath.Home.Contains(m.key) {
 		m.key = projectpath.Key(filepath.ToSlash(relative))
@@ -49,7 +49,7 @@ func (w *workload) findPath(v types.ServiceVolumeConfig) *pathMount {
 
 // open looks for the source on this machine, and returns m.
 func (m *pathMount) open() *pathMount {
-	w := m.user
+	w := m.service
 	files, name, err := w.project.Files(m.Source)
 	if err == nil {
 		m.files, m.name = files, name
@@ -91,7 +91,7 @@ func (t *translator) layOut(all []*workload) {
 	lasting := projectpath.Layout{Places: maps.Clone(t.layout.Places)}
 	for _, m := range t.paths {
 		m.isCopy = t.tryCopy(m, lasting.Places[m.key].Source != "" || t.isHere(m.key, t.before.Places[m.key]))
-		if !m.isCopy && m.user.hasPlaces() {
+		if !m.isCopy && m.service.hasPlaces() {
 			t.addPlace(m, &lasting)
 			t.warnOfIgnoredPlace(m.key)
 		}
