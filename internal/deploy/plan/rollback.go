@@ -100,7 +100,6 @@ func (p *planner) restoreContent(service *draft, c Content, version uint64) {
 // keepDataLabels keeps the labels that describe a service's data, since that does not go back.
 func (p *planner) keepDataLabels(service *draft) {
 	labels, old := service.Spec.Labels, service.old.Spec.Labels
-	p.linked[service.Spec.Name] = old[skeplabel.LinkedLabel]
 	if labels[projectpath.Label] != "" && labels[projectpath.Label] != old[projectpath.Label] {
 		labels[projectpath.Label] = projectpath.Restored(p.Stack, service.Spec, service.old.Spec)
 	}
