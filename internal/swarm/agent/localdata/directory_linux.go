@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 var (
@@ -73,8 +75,7 @@ func examine(path string) (Data, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return Data{Empty: true}, nil
 	case errors.Is(err, unix.ENOTDIR):
-		_, err := os.Stat(path) // the file may be a parent
-		return Data{Exists: err == nil, Empty: err != nil}, nil
+		return examineFile(path)
 	case err != nil:
 		return Data{}, err
 	}
@@ -83,25 +84,43 @@ func examine(path string) (Data, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return Data{}, err
 	}
-	resolved, resolveErr := filepath.EvalSymlinks(path)
-	mounts, err := Mounts()
-	if err := errors.Join(resolveErr, err); err != nil {
+	fsType, isMountPoint, err := fileSystemOf(path)
+	if err != nil {
 		return Data{}, err
 	}
+	linkTarget, _ := os.Readlink(path) // empty unless the path is a link
+	data := Data{
+		Exists: true, KeepsData: !sharedTypes.MatchString(fsType),
+		Empty:        len(names) == 0 || slices.Equal(names, []string{"lost+found"}),
+		isRedirected: linkTarget != "" || isMountPoint,
+	}
+	if data.KeepsData {
+		data.Token, err = identify(int(dir.Fd()), fsType)
+	}
+	return data, err
+}
+
+// examineFile describes a path that is no directory.
+func examineFile(path string) (Data, error) {
+	info, err := os.Stat(path) // it fails if a parent is the file
+	if err != nil || !info.Mode().IsRegular() {
+		return Data{Exists: err == nil, Empty: err != nil}, nil
+	}
+	fsType, _, err := fileSystemOf(path)
+	if err != nil || sharedTypes.MatchString(fsType) {
+		return Data{Exists: true}, err
+	}
+	return Data{Exists: true, Token: localvolume.FileToken, Empty: info.Size() == 0}, nil
+}
+
+func fileSystemOf(path string) (fsType string, isMountPoint bool, err error) {
+	resolved, resolveErr := filepath.EvalSymlinks(path)
+	mounts, err := Mounts()
 	point := resolved
 	for mounts[point] == (Mount{}) && point != filepath.Dir(point) {
 		point = filepath.Dir(point)
 	}
-	linkTarget, _ := os.Readlink(path) // empty unless the path is a link
-	data := Data{
-		Exists: true, KeepsData: !sharedTypes.MatchString(mounts[point].fsType),
-		Empty:        len(names) == 0 || slices.Equal(names, []string{"lost+found"}),
-		isRedirected: linkTarget != "" || point == resolved,
-	}
-	if data.KeepsData {
-		data.Token, err = identify(int(dir.Fd()), mounts[point].fsType)
-	}
-	return data, err
+	return mounts[point].fsType, point == resolved, errors.Join(resolveErr, err)
 }
 
 // identify returns the token of an open directory. It has no device number, which may change at a boot.

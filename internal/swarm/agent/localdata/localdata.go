@@ -48,7 +48,7 @@ type Machine struct {
 type Data struct {
 	Exists, KeepsData bool
 	Token             string
-	// Empty is set if the data certainly has no entry other than lost+found.
+	// Empty is set if the data certainly has no entry other than lost+found, or is a file without content.
 	Empty bool
 
 	isRedirected bool // the path is a symbolic link or a mount point

@@ -126,7 +126,8 @@ func TestDirectory_keepsNoDataInOtherFiles(t *testing.T) {
 	m, dir := newMachine(t), t.TempDir()
 	must(t, errors.Join(os.WriteFile(dir+"/file", nil, 0o600), unix.Mkfifo(dir+"/pipe", 0o600)))
 	for name, want := range map[string]Data{
-		"file": {Exists: true}, "pipe": {Exists: true}, "none": {Empty: true}, "file/below": {Empty: true},
+		"file": {Exists: true, Empty: true, Token: "file"},
+		"pipe": {Exists: true}, "none": {Empty: true}, "file/below": {Empty: true},
 	} {
 		if got, err := m.Directory(t.Context(), filepath.Join(dir, name)); got != want || err != nil {
 			t.Errorf("%s: got %+v, %v", name, got, err)

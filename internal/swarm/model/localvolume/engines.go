@@ -80,6 +80,13 @@ type Facts struct {
 	Writer string
 }
 
+// FileToken is the token of each regular file on a local file system. A file is known by its name, because editors
+// replace files. Nodes without the capability StackData give files no token.
+const FileToken = "file"
+
+// IsFile reports whether the path is a regular file that can have a home. KeepsData is false for it.
+func (f Facts) IsFile() bool { return f.Token == FileToken }
+
 // Inventory is the cached list of a node's volumes.
 type Inventory struct {
 	// Answers is set if the engine is connected, so that Volumes is current.

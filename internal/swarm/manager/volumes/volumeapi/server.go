@@ -137,9 +137,10 @@ func (s *Server) verify(ctx context.Context, n *swarmv1.Node, volume string) (lo
 		return localvolume.Facts{}, nil
 	case !found.Exists:
 		return found, errorf(errdefs.ErrNotFound, "node %s has no volume %s; see skep volume ls", name, volume)
-	case !found.KeepsData:
+	case !found.KeepsData && !found.IsFile():
 		return found, errorf(errdefs.ErrConflict,
-			"volume %s on %s keeps no data on that node: it is a network mount, a tmpfs, a file or of another driver",
+			"volume %s on %s keeps no data on that node: it is a network mount, a tmpfs, of another driver, "+
+				"a special file, or a single file on a node with an older skep",
 			volume, name)
 	}
 	return found, nil

@@ -97,6 +97,7 @@ func (v *volume) ask(ctx context.Context, nodeID string) (a answer) {
 		a.Facts, err = v.engines.Inspect(ctx, nodeID, v.name)
 		return err
 	})
+	a.KeepsData = a.KeepsData || (a.IsFile() && v.fileIsData)
 	return a
 }
 

@@ -44,6 +44,8 @@ const (
 	maxConcurrentMoves = 4
 	// recheckInterval is the time between questions about a volume that waits for something on a node.
 	recheckInterval = 2 * time.Second
+	// refillInterval is the time between questions about a path that its machine may make again, which causes no event.
+	refillInterval = 10 * time.Second
 	// maxConcurrentChecks is how many records are reconciled at a time.
 	maxConcurrentChecks = 16
 	// maxBatch is the most records that one transaction changes.
@@ -182,6 +184,8 @@ func (c *Controller) reconcileAll(ctx context.Context, view *store.View, due []*
 			changes = append(changes, change{v.name, old, next})
 		case v.incomplete.Load(), v.hasWaitingTask(): // no event says that a disk was mounted
 			checks[v.name] = check{v.inputs, time.Now().Add(recheckInterval)}
+		case volumes.IsFilledByMachine(v.users):
+			checks[v.name] = check{v.inputs, time.Now().Add(refillInterval)}
 		default:
 			checks[v.name] = check{inputs: v.inputs}
 		}
@@ -244,7 +248,7 @@ func (ch change) write(tx *store.Tx) error {
 	if ch.next == nil {
 		return volumes.Delete(tx, ch.name)
 	}
-	return volumes.Put(tx, ch.next)
+	return volumes.Replace(tx, ch.old, ch.next)
 }
 
 // report logs a change that users must be able to trace.

@@ -105,6 +105,7 @@ func (e *engines) Inspect(_ context.Context, node, volume string) (f localvolume
 		f = localvolume.Facts{
 			Exists: true, KeepsData: !d.shared[volume], Token: d.tokens[volume], Writer: cmp.Or(d.writers...),
 		}
+		f.KeepsData = f.KeepsData && !f.IsFile()
 	})
 	return f, err
 }

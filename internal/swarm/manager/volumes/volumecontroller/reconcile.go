@@ -28,6 +28,9 @@ type volume struct {
 	inventories map[string]localvolume.Inventory
 	timedOut    *sync.Map // IDs of nodes; shared by the volumes of one pass
 
+	// fileIsData is set if the path has a home even if it is a single file. Other files are Shared.
+	fileIsData bool
+
 	inputs   string // see describeInputs
 	isRepeat bool   // the last check had the same inputs
 	// incomplete is set if the volume must be checked again even if its inputs stay the same.
@@ -40,7 +43,12 @@ func (v *volume) reconcile(ctx context.Context, r *localvolume.Record) *localvol
 	if r.NeverHadHome() && !slices.ContainsFunc(v.users, needsHome) {
 		return nil
 	}
-	if r.State == localvolume.New {
+	isDataPath := slices.ContainsFunc(v.users, (*volumes.User).ListsPath)
+	v.fileIsData = isDataPath || r.Token == localvolume.FileToken || !slices.ContainsFunc(v.users, needsHome)
+	switch {
+	case r.NeverHadHome() && volumes.IsFilledByMachine(v.users):
+		v.adoptFromReaders(ctx, r)
+	case r.State == localvolume.New, r.State == localvolume.Shared && isDataPath:
 		v.adoptFromTasks(ctx, r)
 	}
 	v.updateCopies(ctx, r)
@@ -131,6 +139,8 @@ func (v *volume) checkHome(ctx context.Context, r *localvolume.Record) {
 	case a.reach != answered:
 	case a.Exists && !a.KeepsData:
 		*r = localvolume.Record{Name: v.name, State: localvolume.New} // a user has put network storage in its place
+	case a.Token != "" && a.Token != r.Token && volumes.IsFilledByMachine(v.users):
+		r.State, r.Created, r.Token = localvolume.Placed, true, a.Token
 	case r.State == localvolume.Missing:
 		// Only the same data counts. A volume that was created again may be half restored.
 		if r.Token != "" && a.Token == r.Token {
@@ -175,6 +185,9 @@ func (v *volume) checkClaim(r *localvolume.Record, a answer) {
 func (v *volume) checkOwner(r *localvolume.Record) {
 	owner := v.chooseOwner(r)
 	if owner == nil {
+		if i := slices.IndexFunc(v.users, (*volumes.User).ListsPath); i >= 0 && r.Owner == "" {
+			r.Stack = v.users[i].Service.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]
+		}
 		return
 	}
 	r.SetOwner(owner.Service, owner.Mount.Target)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -15,9 +16,9 @@ func (v *volume) adoptFromTasks(ctx context.Context, r *localvolume.Record) {
 	for _, u := range v.writers(r) {
 		t := v.lastStarted(u)
 		n := v.view.Nodes.Get(volumes.Successor(v.view, t.GetNodeId()))
-		switch a := v.ask(ctx, n.GetId()); {
-		case n == nil, a.reach == answered && !a.KeepsData:
-		case r.State == localvolume.New:
+		switch {
+		case !v.mayAdopt(ctx, r, n):
+		case r.NeverHadHome():
 			r.Place(localvolume.NodeOf(n), true)
 			// When Docker scales a slot away, it deletes the newest task, and keeps older ones.
 			r.Owner, r.Unverified = u.Name(), !tasks.Active(t)
@@ -30,6 +31,30 @@ func (v *volume) adoptFromTasks(ctx context.Context, r *localvolume.Record) {
 			})
 		}
 	}
+}
+
+// adoptFromReaders gives a data path without writers the node on which a reader runs, whatever other nodes have there.
+func (v *volume) adoptFromReaders(ctx context.Context, r *localvolume.Record) {
+	for _, u := range v.users {
+		for _, t := range u.Tasks {
+			n := v.view.Nodes.Get(volumes.Successor(v.view, t.GetNodeId()))
+			runs := tasks.Active(t) && volumes.HasStarted(t)
+			if u.ListsPath() && runs && v.mayAdopt(ctx, r, n) {
+				r.Place(localvolume.NodeOf(n), true)
+				return
+			}
+		}
+	}
+}
+
+// mayAdopt reports whether the node of a task, which may be nil, can be the home. Of the Shared paths, only a file gets
+// a home; see markShared.
+func (v *volume) mayAdopt(ctx context.Context, r *localvolume.Record, n *swarmv1.Node) bool {
+	a := v.ask(ctx, n.GetId())
+	if r.State == localvolume.Shared {
+		return a.IsFile()
+	}
+	return n != nil && (a.reach != answered || a.KeepsData)
 }
 
 // survey asks all nodes, and adopts the only copy with data. If there are several, a user must choose.
@@ -116,7 +141,8 @@ func (v *volume) markShared(r *localvolume.Record, all []*finding) bool {
 		}
 		return wasShared && slices.Contains(r.Candidates, f.node.ID)
 	}
-	isShared := slices.ContainsFunc(all, hasIt) || (wasShared && localvolume.IsDirectory(v.name))
+	isFile := slices.ContainsFunc(all, func(f *finding) bool { return f.IsFile() })
+	isShared := slices.ContainsFunc(all, hasIt) || (wasShared && localvolume.IsDirectory(v.name) && !isFile)
 	if isShared {
 		nodes := nodesWhere(all, func(f *finding) bool { return hasIt(f) || f.reach == closed })
 		*r = localvolume.Record{Name: v.name, State: localvolume.Shared, Candidates: nodes}
