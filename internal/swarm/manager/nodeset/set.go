@@ -239,6 +239,12 @@ func (s *Set) Failed(nodeID, service string, version uint64, at time.Time) {
 	state.failures = append(state.failures, failure{version, at})
 }
 
+// KeepsFailing reports whether repeated failures have made a node the last choice for a group.
+func (s *Set) KeepsFailing(g *Group, nodeID string, now time.Time) bool {
+	svc, n := s.services[g.service], s.nodes[nodeID]
+	return svc != nil && svc.nodes[n] != nil && svc.nodes[n].recent(g.version, now) > 0
+}
+
 // ForgetFailures discards the recorded failures of a removed service.
 func (s *Set) ForgetFailures(service string) {
 	if svc := s.services[service]; svc != nil {

@@ -15,7 +15,7 @@
 // In an update, a new task is placed as if the task that it succeeds were gone.
 //
 // A task with local volumes goes to the node with their data (package volumes). A replica that uses the network of its
-// machine stays there (machine.go).
+// machine stays there (machine.go). The new data of a stack gets one home (home.go).
 //
 // A round (plan.go) has these steps:
 //

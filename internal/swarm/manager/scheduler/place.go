@@ -108,6 +108,13 @@ func (r *round) changedFor(g *group) []string {
 // reserve reserves resources for up to count tasks of g: on their preassigned node, or else on the best nodes in
 // among. An empty among means all nodes.
 func (cs *clusterState) reserve(r *round, g *group, count int, among ...string) (places []nodeset.Placement) {
+	if g.key.node == "" && len(among) != 1 && competes(g.first()) {
+		places = cs.reserveAroundHomes(r, g, count, among)
+		if len(places) < count {
+			places = append(places, cs.nodes.Place(g.requirements, count-len(places), r.now, among...)...)
+		}
+		return places
+	}
 	if g.key.node == "" {
 		return cs.nodes.Place(g.requirements, count, r.now, among...)
 	}

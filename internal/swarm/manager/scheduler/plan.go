@@ -32,6 +32,10 @@ type round struct {
 	// requeueAt is when the next round runs even if nothing changes. Zero means no timer.
 	requeueAt time.Time
 
+	// homePlan is nil until homePlanOf is called.
+	homePlan *homePlan
+	// placed has the slots with local volumes that have got a node in this round.
+	placed map[slotKey]bool
 	// stranded has the groups that placeTasks leaves to planVolumeMoves.
 	stranded []*group
 	// ongoingMoves has the moves of earlier rounds that this one has reserved a place for.
@@ -40,6 +44,11 @@ type round struct {
 	successorUpdates int
 	// All assignments of the round share these statuses, which saves allocations.
 	assigned, confirmed *swarmv1.TaskStatus
+}
+
+type slotKey struct {
+	service string
+	slot    uint64
 }
 
 // statusUpdate is a planned change of a task's status. If the state is ASSIGNED, placement names the
@@ -91,6 +100,7 @@ func (cs *clusterState) beginRound(view *store.View, now time.Time) *round {
 	cs.driverChanged, cs.networkChanged, cs.volumesChanged = false, false, false
 
 	r := &round{view: view, now: now, changed: cs.nodes.Changed(), awaitedReports: cs.awaitedReports(view)}
+	r.placed = map[slotKey]bool{}
 	r.assigned = r.status(swarmv1.TaskState_ASSIGNED, messageAssigned, "", nil)
 	r.confirmed = r.status(swarmv1.TaskState_ASSIGNED, messageConfirmed, "", nil)
 	return r

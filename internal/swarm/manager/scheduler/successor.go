@@ -144,6 +144,17 @@ func (cs *clusterState) withoutPredecessor(g *group, f func()) *succession {
 		f()
 		return nil
 	}
-	cs.nodes.Without(s.node, s.reduced, f)
+	reduced := s.reduced
+	s.reduced = nodeset.Allocation{} // for allocationOf
+	cs.nodes.Without(s.node, reduced, f)
+	s.reduced = reduced
 	return s
+}
+
+// allocationOf returns what is allocated now for a task that occupies a node.
+func (cs *clusterState) allocationOf(t *swarmv1.Task) nodeset.Allocation {
+	if s := cs.successions[t.GetId()]; s != nil && s.node != "" {
+		return s.reduced
+	}
+	return nodeset.AllocationOf(t)
 }

@@ -42,6 +42,7 @@ func (cs *clusterState) placeWithVolumes(r *round, g *group) {
 	g.noNodeFits, g.moveRetryAt = len(places) == 0, time.Time{}
 	if len(places) > 0 {
 		r.assign(g, places)
+		r.placed[slotKey{g.key.service, g.first().GetSlot()}] = true
 		return
 	}
 	g.networkError = nil
@@ -81,6 +82,12 @@ func (cs *clusterState) reserveAtSite(r *round, g *group) []nodeset.Placement {
 		return []nodeset.Placement{at}
 	case site.Required, site.Allows(site.Node) && cs.waitsForRoom(g):
 		return nil
+	}
+	if site.NewStackData != "" {
+		home := cs.homePlanOf(r).homes[site.NewStackData]
+		if places := cs.reserveAllowed(r, g, []string{home}, site.Allows); len(places) > 0 {
+			return places
+		}
 	}
 	if places := cs.reserveAllowed(r, g, site.Suitable, site.Allows); len(places) > 0 {
 		return places

@@ -49,6 +49,10 @@ func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
 			}
 		}
 		if isBound && settings.Waits(service) {
+			writes := func(other localvolume.Mount) bool { return other.Name == m.Name && other.Writes }
+			if localvolume.IsDirectory(m.Name) && !m.WritesAtHome() && !anyDirectoryMount(tx.View, writes) {
+				r.Token = "" // the path is known by its name, because a build may replace it
+			}
 			notes.Homes = notes.Homes.With(m.Name, r.Token)
 			if r.Created && !localvolume.IsDirectory(m.Name) {
 				existing = append(existing, m.Name)

@@ -18,45 +18,28 @@ type Linked struct {
 	Names []string
 	// Suitable has the IDs of the nodes that meet the constraints of all services that mount one of the volumes.
 	Suitable []string
-	// Home is the ID of a suitable node that has one of the volumes or is about to, or empty.
+	// Home is the ID of a node that has one of the volumes or is about to, or empty. It suits the stored services. The
+	// planned constraints do not count here, because they may name a node that the data has left since.
 	Home string
 }
 
 // Link returns the set that some volumes belong to. planned tells of services that may not exist yet.
 func Link(v *store.View, planned skeplabel.Linked, names ...string) Linked {
-	mounts, services := map[*swarmv1.Service][]string{}, map[string][]*swarmv1.Service{}
-	for s := range v.Services.All() {
-		for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
-			if m.NeedsHome || (m.Bound && resourceOf(v, m.Name) != nil) {
-				mounts[s], services[m.Name] = append(mounts[s], m.Name), append(services[m.Name], s)
-			}
+	graph, nodes, homes := newMountGraph(v, nil), slices.Collect(v.Nodes.All()), map[string]bool{}
+	linked := Linked{Names: graph.connected(slices.Concat(names, planned.Volumes)...)}
+	for _, name := range linked.Names {
+		homes[nextHome(cmp.Or(Get(v, name), &localvolume.Record{}))] = true
+		for _, u := range graph.users[name] {
+			nodes = slices.DeleteFunc(nodes, func(n *swarmv1.Node) bool {
+				return graph.hasOneHome(name) && !MeetsConstraints(u.Service.GetSpec().GetTask(), n)
+			})
 		}
 	}
-	linked := Linked{Names: slices.Concat(names, planned.Volumes)}
 	later, _ := constraint.Parse(planned.Constraints) // invalid constraints match no node
-	nodes := slices.DeleteFunc(slices.Collect(v.Nodes.All()), func(n *swarmv1.Node) bool { return !later.Match(n) })
-	homes := map[string]bool{}
-	for i := 0; i < len(linked.Names); i++ {
-		switch r := Get(v, linked.Names[i]); {
-		case r == nil:
-		case r.State == localvolume.Shared, r.PerNode:
-			continue
-		case r.Move != nil:
-			homes[r.Move.To.ID] = true
-		default:
-			homes[r.Node.ID] = true
-		}
-		for _, s := range services[linked.Names[i]] {
-			nodes = slices.DeleteFunc(nodes, func(n *swarmv1.Node) bool { return !MeetsConstraints(s.GetSpec().GetTask(), n) })
-			for _, name := range mounts[s] {
-				if !slices.Contains(linked.Names, name) {
-					linked.Names = append(linked.Names, name)
-				}
-			}
-		}
-	}
 	for _, n := range nodes {
-		linked.Suitable = append(linked.Suitable, n.GetId())
+		if later.Match(n) {
+			linked.Suitable = append(linked.Suitable, n.GetId())
+		}
 		if homes[n.GetId()] && tasks.NodeKeepsTasks(n) {
 			linked.Home = n.GetId()
 		}

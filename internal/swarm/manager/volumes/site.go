@@ -31,6 +31,8 @@ type Site struct {
 	WaitsForRoom bool
 	// VacantHome is the ID of the home if the task is a further replica, and the first one has yet to get there.
 	VacantHome string
+	// NewStackData is the name of data without a home that belongs at the home of the task's stack, or empty.
+	NewStackData string
 	// Suitable has the IDs of the nodes to try first if the task gives new data a home; see Linked.
 	Suitable []string
 	// Restrictions are the task's volumes that have no home, and allow only their Candidates.
@@ -98,6 +100,9 @@ func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Serv
 		if r != nil && m.Bound && !m.PerSlot && isClaimable(r) {
 			homeless = append(homeless, m.Name)
 		}
+		if r != nil && isClaimable(r) && localvolume.HomeStack(service, m) != "" {
+			site.NewStackData = m.Name
+		}
 		site.prefer(v, t, m, r)
 	}
 	// New driver options must not take a replica away from its data. That node decides whether they can apply.
@@ -119,20 +124,27 @@ func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Serv
 	return site
 }
 
-// RecordFor returns the record that applies to a mount, or nil. tracked is false for a directory that no service with
-// the label skep.volume-policy=wait writes to.
+// RecordFor returns the record that applies to a mount, or nil. tracked is false for a directory for which no
+// service needs a home.
 func RecordFor(v *store.View, m localvolume.Mount) (r *localvolume.Record, tracked bool) {
-	if m.NeedsHome || !localvolume.IsDirectory(m.Name) {
+	needsHome := func(other localvolume.Mount) bool { return other.Name == m.Name && other.NeedsHome }
+	if m.NeedsHome || !localvolume.IsDirectory(m.Name) || anyDirectoryMount(v, needsHome) {
 		return Get(v, m.Name), true
 	}
-	needsHome := func(other localvolume.Mount) bool { return other.Name == m.Name && other.NeedsHome }
+	return nil, false
+}
+
+// anyDirectoryMount reports whether a mount matches, among the services that can give directories a home.
+func anyDirectoryMount(v *store.View, matches func(localvolume.Mount) bool) bool {
 	for s := range v.Services.All() {
-		isLabeled := skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) == skeplabel.VolumeWait
-		if isLabeled && slices.ContainsFunc(localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)), needsHome) {
-			return Get(v, m.Name), true
+		labels := s.GetSpec().GetAnnotations().GetLabels()
+		isLabeled := skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) == skeplabel.VolumeWait ||
+			labels[string(skeplabel.DataPaths)] != ""
+		if isLabeled && slices.ContainsFunc(localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)), matches) {
+			return true
 		}
 	}
-	return nil, false
+	return false
 }
 
 // isFirstReplicaAway reports whether a service has a slot 1, which has no place on a node. Jobs free their places.

@@ -1,0 +1,162 @@
+package volumes
+
+import (
+	"cmp"
+	"maps"
+	"path"
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// Bundle is data that must have one home: tasks mount it together, or it has paths of a stack that contain each other.
+type Bundle struct {
+	// Stack is the stack at whose home the data belongs, or empty for data that stands apart.
+	Stack string
+	// Home is the ID of a node that has a part of the data or is about to, or empty.
+	Home string
+	// New has the names that have no home.
+	New []string
+	// Candidates has the nodes that may get the new data, sorted by hostname.
+	Candidates []*swarmv1.Node
+
+	users []User
+}
+
+// Bundles divides the data in the first slots of all services. The order of the result depends only on the names of
+// the data. The arguments after v are optional; the scheduler's Preview.Homes describes them.
+func Bundles(
+	v *store.View, planned []*swarmv1.Service, fixed map[string]string, allows func(string, *swarmv1.Node) bool,
+) (all []*Bundle) {
+	graph, seen := newMountGraph(v, planned), map[string]bool{}
+	// A deploy records the homes of paths before it gives them to its services.
+	for resource := range v.Resources.ByKind(localvolume.DirectoryKind) {
+		if r := localvolume.Decode(resource); r.Owner == "" && r.Node.ID != "" && graph.records[r.Name] == nil {
+			all = append(all, &Bundle{Stack: r.Stack, Home: nextHome(r)})
+		}
+	}
+	if len(graph.records) == 0 {
+		return all
+	}
+	nodes := slices.SortedStableFunc(v.Nodes.All(), func(a, b *swarmv1.Node) int {
+		return cmp.Compare(a.GetDescription().GetHostname(), b.GetDescription().GetHostname())
+	})
+	for _, first := range slices.Sorted(maps.Keys(graph.users)) {
+		if seen[first] || !graph.hasOneHome(first) {
+			continue
+		}
+		b := &Bundle{Candidates: slices.Clone(nodes)}
+		for _, name := range graph.connected(first) {
+			seen[name] = true
+			r, users := graph.records[name], graph.users[name]
+			home := cmp.Or(Successor(v, nextHome(r)), fixed[name])
+			if graph.hasOneHome(name) {
+				b.Home, b.users = cmp.Or(b.Home, home), append(b.users, users...)
+			}
+			if graph.hasOneHome(name) && home == "" {
+				b.New = append(b.New, name)
+			}
+			b.Candidates = slices.DeleteFunc(b.Candidates, func(n *swarmv1.Node) bool {
+				isExcluded := len(r.Candidates) > 0 && !slices.Contains(r.Candidates, n.GetId())
+				isTooOld := users[0].Mount.Target != "" && !keepsAnonymous(n)
+				return home == "" && (isExcluded || isTooOld || (allows != nil && !allows(name, n)))
+			})
+		}
+		for _, u := range b.users {
+			b.Stack = cmp.Or(b.Stack, localvolume.HomeStack(u.Service, u.Mount))
+		}
+		all = append(all, b)
+	}
+	return all
+}
+
+// Slots yields the slots that must run at the home. A job, and a service without replicas, count with their first slot.
+func (b *Bundle) Slots(yield func(*swarmv1.Service, uint64) bool) {
+	const most = 1000 // of one service; more do not run on one node
+	done := map[*swarmv1.Service]uint64{}
+	for _, u := range b.users {
+		s, count := u.Service, uint64(1)
+		if !u.Mount.PerSlot && (!u.Mount.Writes || skeplabel.SharesData(s.GetSpec().GetAnnotations())) {
+			count = min(max(1, s.GetSpec().GetReplicated().GetReplicas()), most)
+		}
+		for ; done[s] < count; done[s]++ {
+			if !yield(s, localvolume.FirstSlot(s)+done[s]) {
+				return
+			}
+		}
+	}
+}
+
+// mountGraph has the data that binds the first slots of services, by name.
+type mountGraph struct {
+	users   map[string][]User              // without their tasks
+	records map[string]*localvolume.Record // an empty one for data that has none
+	// neighbors has the names that a task mounts together with a name, and the paths in or around it.
+	neighbors map[string][]string
+}
+
+// newMountGraph returns the graph of the stored services. Each of planned replaces the service with its ID, or is added.
+func newMountGraph(v *store.View, planned []*swarmv1.Service) mountGraph {
+	g := mountGraph{map[string][]User{}, map[string]*localvolume.Record{}, map[string][]string{}}
+	services := slices.DeleteFunc(slices.Collect(v.Services.All()), func(s *swarmv1.Service) bool {
+		return !mayUseVolumes(s) || slices.ContainsFunc(planned, func(p *swarmv1.Service) bool { return p.GetId() == s.GetId() })
+	})
+	for _, s := range planned {
+		s = store.Copy(s)
+		s.SpecVersion, s.AnonymousVolumes = nil, v.Services.Get(s.GetId()).GetAnonymousVolumes()
+		services = append(services, s)
+	}
+	slices.SortFunc(services, func(a, b *swarmv1.Service) int { return cmp.Compare(nameOf(a), nameOf(b)) })
+	for _, s := range slices.DeleteFunc(services, tasks.IsGlobal) {
+		mounts := localvolume.MountsOfSlot(s, localvolume.FirstSlot(s))
+		for _, m := range mounts {
+			g.users[m.Name] = append(g.users[m.Name], User{Service: s, Mount: m})
+			if m.NeedsHome && g.records[m.Name] == nil {
+				g.records[m.Name] = cmp.Or(Get(v, m.Name), &localvolume.Record{})
+			}
+			for _, other := range mounts {
+				g.neighbors[m.Name] = append(g.neighbors[m.Name], other.Name)
+			}
+		}
+	}
+	for name, users := range g.users {
+		isOfStack := func(u User) bool { return stackOf(u.Service) != "" && stackOf(u.Service) == stackOf(users[0].Service) }
+		for outer := path.Dir(name); len(outer) > 1; outer = path.Dir(outer) {
+			if slices.ContainsFunc(g.users[outer], isOfStack) {
+				g.neighbors[name], g.neighbors[outer] = append(g.neighbors[name], outer), append(g.neighbors[outer], name)
+			}
+		}
+	}
+	return g
+}
+
+// hasOneHome reports whether a name has a home or will get one. Only such data ties its users to each other.
+func (g mountGraph) hasOneHome(name string) bool {
+	r := g.records[name]
+	return r != nil && r.State != localvolume.Shared && !r.PerNode
+}
+
+// connected returns some names and all data that is tied to them, sorted.
+func (g mountGraph) connected(names ...string) []string {
+	for i := 0; i < len(names); i++ {
+		for _, other := range g.neighbors[names[i]] {
+			if g.hasOneHome(names[i]) && g.records[other] != nil && !slices.Contains(names, other) {
+				names = append(names, other)
+			}
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// nextHome returns the ID of the target of a record's move, or else of its home, or "".
+func nextHome(r *localvolume.Record) string {
+	if r.Move != nil {
+		return r.Move.To.ID
+	}
+	return r.Node.ID
+}
