@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -54,6 +55,31 @@ func (c *Client) CancelMove(ctx context.Context, name string) error {
 // FailOver makes the standby of a volume its current copy, and returns that standby.
 func (c *Client) FailOver(ctx context.Context, name string) (volumestatus.Standby, error) {
 	return decode[volumestatus.Standby](c.open(ctx, post(volumePath(name)+volumestatus.FailoverSuffix, nil, nil)))
+}
+
+// StackVolumes returns the data of a stack, which is at least one volume; see [volumestatus.StackVolumesPath].
+func (c *Client) StackVolumes(ctx context.Context, stack, node string, withUnused bool) ([]volumestatus.StackVolume, error) {
+	query := url.Values{"node": {node}, "unused": {strconv.FormatBool(withUnused)}}
+	return call[[]volumestatus.StackVolume](ctx, c, get(volumestatus.StackVolumesPath(stack), query))
+}
+
+// FailOverStack calls FailOver for all lost data of a stack. It returns the standbys that it has used, also beside an
+// error, which names the data that is still lost. If no data is lost, it returns neither.
+func (c *Client) FailOverStack(ctx context.Context, stack string) (used []volumestatus.Standby, err error) {
+	all, err := c.StackVolumes(ctx, stack, "", false)
+	var restored []string
+	for _, v := range all {
+		if !v.Lost || slices.Contains(restored, v.Name) {
+			continue
+		}
+		standby, failure := c.FailOver(ctx, v.Name)
+		if failure != nil {
+			err = errors.Join(err, fmt.Errorf("%s on %s is still lost: %w", v.Name, v.Home, failure))
+			continue
+		}
+		used, restored = append(used, standby), append(restored, standby.Volumes...)
+	}
+	return used, err
 }
 
 // ExportVolumes waits for a snapshot of one or more volumes, and returns it as a tar archive that the caller closes.

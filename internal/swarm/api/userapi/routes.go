@@ -94,6 +94,7 @@ func (a *API) allowedRoutes() []route {
 	allow(deployer, a.transferVolumes, post, volumestatus.Path+"/{name:.*}"+volumestatus.ExportSuffix)
 	allow(deployer, a.transferVolumes, put, volumestatus.Path+"/{name:.*}"+volumestatus.ImportSuffix)
 	allow(deployer, a.failOver, post, volumestatus.Path+"/{name:.*}"+volumestatus.FailoverSuffix)
+	allow(deployer, a.listStackVolumes, get, volumestatus.StackVolumesPath("{name}"))
 	allow(viewer, a.listVolumes, get, "/volumes")
 	allow(viewer, a.inspectVolume, get, "/volumes/{name:.*}")
 	allow(viewer, a.hideBelow(access.Admin, "image"), get, "/images/{name:.*}/json")

@@ -86,6 +86,13 @@ func (a *API) stackOfVolume(r request, volume string) (stack string, err error) 
 	return "", err
 }
 
+func (a *API) listStackVolumes(w http.ResponseWriter, r request) error {
+	if !slices.Contains(r.user.Stacks, r.name) {
+		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("%.80q is not one of your stacks; ask an admin", r.name))
+	}
+	return a.pass(w, r)
+}
+
 // transferVolumes allows an export or an import of volumes that the user's services may mount.
 func (a *API) transferVolumes(w http.ResponseWriter, r request) error {
 	query := r.URL.Query()

@@ -64,4 +64,7 @@ func TestBackups_areOnlyOfVolumesThatADeployerMayMount(t *testing.T) {
 	}
 	m.refused(deployer(), "POST /skep/volumes/shop_data/export?with=bank_data", "", 403, "bank_data")
 	m.refused(deployer(), "POST /skep/volumes/shop_shared/failover", "", 403, "outside your stacks")
+	m.refused(deployer(), "PUT /skep/volumes/shop_data/import?with=bank_data", "", 403, "bank_data")
+	m.refused(deployer(), "GET /skep/stacks/shop/volumes", "", 404, "") // allowed
+	m.refused(deployer(), "GET /skep/stacks/bank/volumes", "", 403, "not one of your stacks")
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -66,7 +65,7 @@ func (s Router) settledRecord(ctx context.Context, name string) (*store.View, *l
 	if err != nil {
 		return nil, nil, err
 	}
-	r := cmp.Or(volumes.Get(view, name), &localvolume.Record{Name: name, State: localvolume.New})
+	r := recordOf(view, name)
 	switch {
 	case r.Move != nil:
 		err = refuse(name, "it is being moved to %s; try again afterwards", r.Move.To)

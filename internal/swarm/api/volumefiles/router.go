@@ -50,6 +50,7 @@ func (s Router) Routes() []dockerapi.Route {
 		{Method: http.MethodPost, Path: volumestatus.Path + "/{name:.*}" + volumestatus.ExportSuffix, Handler: s.export},
 		{Method: http.MethodPut, Path: volumestatus.Path + "/{name:.*}" + volumestatus.ImportSuffix, Handler: s.importTar},
 		{Method: http.MethodPost, Path: volumestatus.Path + "/{name:.*}" + volumestatus.FailoverSuffix, Handler: s.failOver},
+		{Method: http.MethodGet, Path: volumestatus.StackVolumesPath("{name}"), Handler: s.listStack},
 	}
 }
 

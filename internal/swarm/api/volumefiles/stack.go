@@ -1,0 +1,109 @@
+package volumefiles
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// listStack serves volumestatus.StackVolumesPath. Clients pass the names to the routes of volumes, so those routes
+// alone decide what a user may do with the data.
+func (s Router) listStack(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
+	ctx, cancel := context.WithTimeout(r.Context(), askTimeout)
+	defer cancel()
+	view, err := s.view(ctx)
+	var target *swarmv1.Node
+	if node := r.URL.Query().Get("node"); err == nil && node != "" {
+		target, err = volumes.FindNode(view, node)
+	}
+	if err != nil {
+		return err
+	}
+	list := stackVolumes(view, vars["name"], target, dockerapi.Bool(r, "unused"))
+	if len(list) == 0 {
+		return errdefs.ErrNotFound.WithMessage(fmt.Sprintf(
+			"stack %.80q is not deployed, or has no data on a node; see docker stack ls and skep volume ls", vars["name"]))
+	}
+	return dockerapi.WriteJSON(w, http.StatusOK, list)
+}
+
+// stackVolumes returns the data that the services of a stack need at a home, except for the data of other stacks that
+// they only read. target may be nil.
+func stackVolumes(view *store.View, stack string, target *swarmv1.Node, withUnused bool) (list []volumestatus.StackVolume) {
+	users := volumes.Users(view)
+	names := slices.Collect(maps.Keys(users))
+	for r := range volumes.All(view) {
+		isMountable := r.Target == "" || anonymousMount(view, r) != ""
+		if withUnused && r.Stack == stack && users[r.Name] == nil && isMountable {
+			names = append(names, r.Name)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		r := recordOf(view, name)
+		isOwn := users[name] == nil || slices.ContainsFunc(users[name], func(u *volumes.User) bool {
+			isInStack := u.Service.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack] == stack
+			isForeign := !u.Mount.Writes && r.Owner != "" && r.Stack != stack
+			return isInStack && u.Mount.NeedsHome && !isForeign && r.SeparateCopy(u.Name()) == nil
+		})
+		if !isOwn || r.State == localvolume.Shared || r.PerNode {
+			continue
+		}
+		v := volumestatus.StackVolume{Name: name, Mount: anonymousMount(view, r)}
+		v.Empty = !r.Created && !r.Unverified && r.State != localvolume.Ambiguous
+		if r.Node.ID != "" {
+			v.Home, v.Stays = volumes.DescribeNode(view, r.Node), whyStays(view, users, r, target)
+			v.Lost = r.State == localvolume.Missing || v.Home.Down || v.Home.Removed
+		}
+		if r.Move != nil {
+			v.MoveID = r.Move.ID
+		}
+		list = append(list, v)
+	}
+	return list
+}
+
+// recordOf returns the record of a volume, or a new one.
+func recordOf(view *store.View, name string) *localvolume.Record {
+	return cmp.Or(volumes.Get(view, name), &localvolume.Record{Name: name, State: localvolume.New})
+}
+
+// anonymousMount returns StackVolume.Mount. It is empty unless a service has the volume as an anonymous one.
+func anonymousMount(view *store.View, r *localvolume.Record) string {
+	for _, v := range view.Services.ByName(r.Owner).GetAnonymousVolumes() {
+		if v.GetName() == r.Name {
+			return r.Owner + "." + v.GetReplica() + ":" + v.GetTarget()
+		}
+	}
+	return ""
+}
+
+// whyStays returns StackVolume.Stays.
+func whyStays(view *store.View, users map[string][]*volumes.User, r *localvolume.Record, target *swarmv1.Node) string {
+	if target == nil || target.GetId() == r.Node.ID {
+		return ""
+	}
+	for _, u := range users[r.Name] {
+		if u.Mount.PerSlot && !localvolume.HasOneReplica(u.Service) {
+			return "each replica of " + u.Name() + " has its own data"
+		}
+	}
+	for _, s := range volumes.GroupOf(view, users, r).Writers {
+		if !volumes.MeetsConstraints(s.GetSpec().GetTask(), target) {
+			return "the constraints of " + s.GetSpec().GetAnnotations().GetName() + " exclude " + localvolume.NodeOf(target).String()
+		}
+	}
+	return ""
+}

@@ -1,0 +1,22 @@
+package volumestatus
+
+// StackVolumesPath returns the route that lists the data of a stack. It takes a GET, and returns [StackVolume]s by
+// name. The parameter "node" is the target of a move, for StackVolume.Stays. With the parameter "unused", the list also
+// has the data that the stack has written and no longer mounts, such as that of replicas that were scaled down.
+func StackVolumesPath(stack string) string { return "/skep/stacks/" + stack + "/volumes" }
+
+// StackVolume is a volume, a directory or a file with data of a stack.
+type StackVolume struct {
+	Name string
+	// Mount identifies an anonymous volume as SERVICE.SLOT:TARGET. Unlike Name, it is the same after the stack was
+	// created again.
+	Mount string `json:",omitempty"`
+	// Home is zero if there is none.
+	Home Node `json:",omitzero"`
+	// Empty is set if no task has created the data yet. Lost is like [Volume.IsLost].
+	Empty, Lost bool `json:",omitempty"`
+	// MoveID identifies the move in progress.
+	MoveID string `json:",omitempty"`
+	// Stays says why a move of the stack leaves the data where it is. It is empty for data on the target.
+	Stays string `json:",omitempty"`
+}
