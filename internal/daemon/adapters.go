@@ -78,6 +78,13 @@ func (k *kernelPorts) forward(all map[ingress.Port]ingress.PortTargets) {
 	}
 }
 
+func (k *kernelPorts) forgetClosed(ctx context.Context, targets []netip.AddrPort) error {
+	if k.plane == nil {
+		return nil
+	}
+	return k.plane.ForgetClosed(ctx, targets)
+}
+
 // clusterCounts adapts a cluster to metrics.Source.
 type clusterCounts struct{ *multiengine.Cluster }
 

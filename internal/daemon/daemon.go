@@ -282,7 +282,8 @@ func openNetworks(cfg DaemonConfig) (*ingress.Ingress, *network.DataPlane) {
 	kernel := new(kernelPorts)
 	ports := ingress.New(ingress.Config{
 		AwaitTasks: kernel.awaitTasks, Forward: kernel.forward, Machine: network.Machine{},
-		File: filepath.Join(cfg.Node.Dir, "ports.json"), Findings: cfg.Node.Findings, Logger: cfg.Logger,
+		ForgetClosed: kernel.forgetClosed,
+		File:         filepath.Join(cfg.Node.Dir, "ports.json"), Findings: cfg.Node.Findings, Logger: cfg.Logger,
 	})
 	if !strings.HasPrefix(cfg.Engine, "unix://") {
 		cfg.Logger.Warn("overlay networks are disabled on this node: its engine may be on another machine",

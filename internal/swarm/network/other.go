@@ -41,6 +41,7 @@ func (*DataPlane) Forget(string)                                        {}
 func (*DataPlane) Holds(string) bool                                    { return false }
 func (*DataPlane) Reach(string) netip.Addr                              { return netip.Addr{} }
 func (*DataPlane) ForwardPorts(map[ingress.Port]ingress.PortTargets)    {}
+func (*DataPlane) ForgetClosed(context.Context, []netip.AddrPort) error { return nil }
 func (*DataPlane) Name(context.Context, string, string, []string) error { return errNotLinux }
 func (*DataPlane) Listening(string, string) (map[uint16]bool, error)    { return nil, errNotLinux }
 func (*DataPlane) Options(*swarmv1.Network) (name string, options, ipam map[string]string, err error) {

@@ -67,6 +67,11 @@ func (p *DataPlane) ForwardPorts(all map[ingress.Port]ingress.PortTargets) {
 	p.setPortRules()
 }
 
+// ForgetClosed deletes the conntrack entries of closed connections to a stopping task. It is for ingress.Config.
+func (*DataPlane) ForgetClosed(ctx context.Context, targets []netip.AddrPort) error {
+	return loadbalancer.ForgetClosed(ctx, targets)
+}
+
 // ForwardedPorts returns the ports that the kernel forwards for clients, with their addresses; nil means all. Before
 // the first ForwardPorts, they are those of the previous process.
 func (p *DataPlane) ForwardedPorts() map[ingress.Port][]netip.Addr {

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/finding"
@@ -35,6 +37,9 @@ type Config struct {
 	// Forward is called with the targets of all ports when they change, so that the kernel can
 	// forward connections from other machines; may be nil.
 	Forward func(map[Port]PortTargets)
+	// ForgetClosed makes the kernel forget the closed TCP connections to a task that is about to stop; may be nil.
+	// Calls do not overlap, as each may list all connections.
+	ForgetClosed func(ctx context.Context, targets []netip.AddrPort) error
 	// AwaitTasks blocks until all tasks are known again after a restart, or ctx is canceled; nil does
 	// not block. Forward is not called before: the kernel keeps the targets of the previous process,
 	// and its connections.
@@ -84,8 +89,8 @@ type Inside struct {
 	Index  int
 }
 
-// Ingress forwards published ports to tasks. Its methods do not block, and do nothing after Run
-// has returned.
+// Ingress forwards published ports to tasks. Its methods do not block, except for PrepareStop, and do nothing
+// after Run has returned.
 type Ingress struct {
 	log             *slog.Logger
 	forwardInKernel func(map[Port]PortTargets)
@@ -95,6 +100,9 @@ type Ingress struct {
 	ctx             context.Context // the context of all connections; canceled when Run returns
 	cancel          context.CancelFunc
 	goroutines      sync.WaitGroup // listeners and their connections
+
+	forgetClosed func(context.Context, []netip.AddrPort) error
+	forgetting   *semaphore.Weighted // held during forgetClosed
 
 	host             Machine
 	file             string
@@ -116,6 +124,8 @@ type Ingress struct {
 	publishers map[Port]string
 	// outdated has the ports that ChangeRemoteTasks must still update; it is nil at other times.
 	outdated map[*port]bool
+	// nextForward is closed when the next call of Config.Forward has returned. It is nil before the first call.
+	nextForward chan struct{}
 
 	conflicts map[Port]*conflict
 	reported  []extension.PortConflict
@@ -174,6 +184,7 @@ func New(cfg Config) *Ingress {
 	i := &Ingress{
 		log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)), retry: cmp.Or(cfg.Retry, time.Second), idle: cmp.Or(cfg.Idle, 2*time.Minute),
 		forwardInKernel: cfg.Forward, awaitTasks: cfg.AwaitTasks, targetsChanged: wake.New(),
+		forgetClosed: cfg.ForgetClosed, forgetting: semaphore.NewWeighted(1),
 		tasks: map[string]*backend{}, ports: map[Port]*port{},
 		host: cfg.Machine, file: cfg.File, findings: cfg.Findings,
 		problemsChanged: wake.New(), conflictsChanged: wake.New(),
@@ -446,8 +457,13 @@ func (i *Ingress) runForward(ctx context.Context) {
 			targets.Bound = i.forwardedAddresses(at, now.service, targets.Bound)
 			all[at] = targets
 		}
+		applied := i.nextForward
+		i.nextForward = make(chan struct{})
 		i.mu.Unlock()
 		i.forwardInKernel(all)
+		if applied != nil {
+			close(applied)
+		}
 		select {
 		case <-i.targetsChanged:
 		case <-ctx.Done():

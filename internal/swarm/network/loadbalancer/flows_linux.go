@@ -19,7 +19,7 @@ const (
 // endFlows deletes the conntrack entries for which gone returns true, so that their next
 // packet gets a new destination. end, if not nil, is called before the deletion of an open connection.
 //
-// Entries are addressed by their ports, and a client may use the port of a closed connection again while this
+// Sockets are addressed by their ports, and a client may use the port of a closed connection again while this
 // function runs. So it must not act on closed ones without need.
 func (ts *tables) endFlows(among conntrack.Filter, gone func(conntrack.Flow) bool, end func(conntrack.Flow)) (err error) {
 	if ts.flows == nil {
@@ -58,13 +58,22 @@ func deleteFlows(conn *conntrack.Conn, among conntrack.Filter, gone func(conntra
 		if end != nil && !hasTCPState(f, tcpReset) {
 			end(f)
 		}
-		// The library derives the address family from both tuples.
-		err := conn.Delete(conntrack.Flow{TupleOrig: f.TupleOrig, TupleReply: f.TupleReply, Zone: f.Zone})
-		if err != nil && !errors.Is(err, unix.ENOENT) {
-			failed = fmt.Errorf("forget tracked connection %v: %w", f.TupleOrig, err)
+		if err := deleteFlow(conn, f); err != nil {
+			failed = err
 		}
 	}
 	return failed
+}
+
+// deleteFlow deletes an entry by its reply tuple, which has the backend's address. By now, the original tuple may
+// belong to a new connection to another backend.
+func deleteFlow(conn *conntrack.Conn, f conntrack.Flow) error {
+	// The kernel looks up TupleOrig in both directions. The library derives the address family from both tuples.
+	err := conn.Delete(conntrack.Flow{TupleOrig: f.TupleReply, TupleReply: f.TupleOrig, Zone: f.Zone})
+	if err != nil && !errors.Is(err, unix.ENOENT) {
+		return fmt.Errorf("forget tracked connection %v: %w", f.TupleOrig, err)
+	}
+	return nil
 }
 
 func hasTCPState(f conntrack.Flow, state uint8) bool {

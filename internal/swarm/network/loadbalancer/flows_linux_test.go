@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/mdlayher/netlink"
 	"github.com/ti-mo/conntrack"
 	"golang.org/x/sys/unix"
 )
@@ -15,15 +16,7 @@ import (
 func TestEndFlows_sparesANewConnectionFromThePortOfAClosedOne(t *testing.T) {
 	s := newBalancerLab(t)
 	s.set([]string{"10.0.0.11"}, nil)
-	old := s.dialFrom(40000)
-	mustAsk(t, old)
-	if err := old.CloseWrite(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := io.ReadAll(old); err != nil {
-		t.Fatal(err)
-	}
-	_ = old.Close()
+	askAndClose(t, s.dialFrom(40000))
 	s.set([]string{"10.0.0.12"}, []string{"10.0.0.11"})
 
 	var reused net.Conn
@@ -42,6 +35,52 @@ func TestEndFlows_sparesANewConnectionFromThePortOfAClosedOne(t *testing.T) {
 	if got := mustAsk(t, reused); got != "10.0.0.12" {
 		t.Errorf("the new connection reaches %s, want 10.0.0.12", got)
 	}
+}
+
+func TestDeleteFlow_sparesAConnectionFromTheSamePortToAnotherBackend(t *testing.T) {
+	s := newBalancerLab(t)
+	s.set([]string{"10.0.0.11"}, nil)
+	askAndClose(t, s.dialFrom(40000))
+	s.set([]string{"10.0.0.12"}, []string{"10.0.0.11"})
+	conn, listed := s.translatedFlows()
+	if len(listed) != 1 {
+		t.Fatalf("%d connections are tracked, want the closed one", len(listed))
+	}
+	mustAsk(t, s.dialFrom(40000))
+	if err := deleteFlow(conn, listed[0]); err != nil {
+		t.Fatal(err)
+	}
+	if _, left := s.translatedFlows(); len(left) != 1 {
+		t.Errorf("%d connections are tracked, want the new one", len(left))
+	}
+}
+
+// translatedFlows returns a conntrack socket, and the entries whose destination was rewritten.
+func (r *testNamespace) translatedFlows() (*conntrack.Conn, []conntrack.Flow) {
+	r.t.Helper()
+	conn, err := conntrack.Dial(&netlink.Config{NetNS: int(r.ns)})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { _ = conn.Close() })
+	flows, err := conn.DumpFilter(conntrack.NewFilter().Status(dstNAT), nil)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return conn, flows
+}
+
+// askAndClose uses a connection, and closes it in both directions.
+func askAndClose(t *testing.T, conn *net.TCPConn) {
+	t.Helper()
+	mustAsk(t, conn)
+	if err := conn.CloseWrite(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadAll(conn); err != nil {
+		t.Fatal(err)
+	}
+	_ = conn.Close()
 }
 
 // dialFrom connects to the virtual IP from a given port.

@@ -289,6 +289,7 @@ func (e *Executor) Stop(ctx context.Context, t *swarmv1.Task) error {
 		if carrier := e.networks.carrier; carrier != nil {
 			carrier.Drain(ctx, t)
 		}
+		e.ingress.PrepareStop(ctx, t.GetId())
 		err = e.stop(ctx, t, c.ID)
 	}
 	if err == nil {
