@@ -119,7 +119,8 @@ func (c *pastedCheck) parseIncludes(d document) error {
 		}
 	}
 	delete(asMap(d.tree), "include")
-	for _, included := range c.project.documents[first:] {
+	for i, included := range c.project.documents[first:] {
+		c.project.documents[first+i].isIncluded = true
 		delete(asMap(included.tree), "name")
 	}
 	return nil

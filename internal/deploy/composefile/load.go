@@ -38,6 +38,8 @@ type Project struct {
 	Unset []string
 	// IsRenamed is set if [Options] has another name than the project would have without it.
 	IsRenamed bool
+	// StackLabels are the labels for services that [SettingsKey] asks for.
+	StackLabels map[string]string
 	// defaultName is the name of a project on a disk, unless the user gives one.
 	defaultName string
 	// model has the merged files, with paths as they were written.
@@ -108,7 +110,7 @@ func load(ctx context.Context, o Options) (*Project, error) {
 		return nil, err
 	}
 	p.ComposeFiles = found.ConfigPaths
-	return p, errors.Join(p.checkKeys(), p.eachContainer(p.resolveFiles))
+	return p, errors.Join(p.checkKeys(), p.readSettings(), p.eachContainer(p.resolveFiles))
 }
 
 // ErrNoProject says that there is no Compose file to read.

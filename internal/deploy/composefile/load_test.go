@@ -53,6 +53,7 @@ func TestKeys_areThoseOfTheSpecification(t *testing.T) {
 		}
 	}
 	unknown := maps.Clone(rows)
+	maps.DeleteFunc(unknown, func(key string, _ composefile.Row) bool { return strings.HasPrefix(key, composefile.SettingsKey) })
 	for _, path := range schema.AttributePaths() {
 		key := strings.TrimSuffix(strings.ReplaceAll(string(path), ".[]", ""), ".*")
 		key = strings.Replace(key, "jobs.*.", "services.*.", 1)

@@ -108,7 +108,7 @@ func LoadPasted(ctx context.Context, pasted Pasted) (p *Project, err error) {
 		return nil, p.withLines(err)
 	}
 	p.findUnset()
-	return p, errors.Join(p.checkKeys(), p.eachContainer(p.resolveFiles))
+	return p, errors.Join(p.checkKeys(), p.readSettings(), p.eachContainer(p.resolveFiles))
 }
 
 // noResources takes all files that compose-go would load, and loads none.

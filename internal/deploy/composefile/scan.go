@@ -37,6 +37,8 @@ type document struct {
 	tree any
 	root *yaml.Node // only of a pasted file
 	dir  string     // to which the paths of a pasted file are relative
+	// isIncluded is set if an include has led to the file.
+	isIncluded bool
 }
 
 // scanner follows the includes and extends of a project as compose-go will, records its documents, and checks its limits.
@@ -93,7 +95,7 @@ func (s *scanner) read(path string, stdin io.Reader) (content []byte, err error)
 		return nil, fmt.Errorf("%s: %w", relative(path), err)
 	}
 	for _, tree := range s.parsed[path] {
-		s.project.documents = append(s.project.documents, document{path: path, tree: tree})
+		s.project.documents = append(s.project.documents, document{path: path, tree: tree, isIncluded: len(s.including) > 0})
 	}
 	return content, nil
 }

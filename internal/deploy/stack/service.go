@@ -13,8 +13,10 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -77,6 +79,7 @@ func (w *workload) service() *Service {
 			w.needsSkep("deploy", "labels", label)
 		}
 	}
+	w.addStackLabels()
 	if w.target.LikeCompose {
 		w.spec.Labels[skeplabel.Compose] = cmp.Or(d.Labels[skeplabel.Compose], "true")
 	}
@@ -110,6 +113,22 @@ func (w *workload) service() *Service {
 		Binds: w.binds, RestartsWith: w.restartsWith(),
 		Spec: w.spec, After: after, Built: built, KeepsImage: w.PullPolicy == types.PullPolicyMissing, Manual: w.isManual(),
 		RunKeys: slices.Compact(w.runKeys), NeverPulls: neverPulls,
+	}
+}
+
+// addStackLabels gives a service the labels of x-skep, if its data can have a home. That includes a service without
+// mounts, because its image may declare a volume. The service's own labels have priority.
+func (w *workload) addStackLabels() {
+	isOldManager := func(n swarm.Node) bool {
+		return n.ManagerStatus != nil && !extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).StackData
+	}
+	for label, value := range w.project.StackLabels {
+		if !w.target.LikeCompose || slices.ContainsFunc(w.target.NodeList, isOldManager) {
+			w.translator.refuse("this needs skep on all managers, in a version that knows it; upgrade them first", composefile.SettingsKey)
+		}
+		if w.hasPlaces() && w.spec.Labels[skeplabel.VolumePolicy] != string(skeplabel.VolumeLeave) {
+			w.spec.Labels[label] = cmp.Or(w.spec.Labels[label], value)
+		}
 	}
 }
 

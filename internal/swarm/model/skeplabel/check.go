@@ -3,11 +3,11 @@ package skeplabel
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/words"
 )
 
 // labelSet has the labels of one object.
@@ -116,32 +116,11 @@ func (s labelSet) warning(name string) string {
 
 // nearest returns the label for users that has the smallest edit distance to name, ignoring letter case.
 func nearest(name string) string {
-	const maxLength = 64 // limits the work for very long names
-	name = strings.ToLower(name[:min(len(name), maxLength)])
-	best, least := "", math.MaxInt
+	var known []string
 	for _, row := range table {
-		if d := editDistance(name, row.Name); d < least && !row.SetBySkep() {
-			best, least = row.Name, d
+		if !row.SetBySkep() {
+			known = append(known, row.Name)
 		}
 	}
-	return best
-}
-
-// editDistance returns how many bytes must be inserted, deleted or replaced to turn a into b.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1) // row[j] is the distance between the part of a read so far and b[:j]
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0]++
-		for j := range len(b) {
-			if a[i] != b[j] {
-				diagonal++
-			}
-			diagonal, row[j+1] = row[j+1], min(diagonal, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
+	return words.Nearest(name, known)
 }
