@@ -100,10 +100,8 @@ func whyStays(view *store.View, users map[string][]*volumes.User, r *localvolume
 			return "each replica of " + u.Name() + " has its own data"
 		}
 	}
-	for _, s := range volumes.GroupOf(view, users, r).Writers {
-		if !volumes.MeetsConstraints(s.GetSpec().GetTask(), target) {
-			return "the constraints of " + s.GetSpec().GetAnnotations().GetName() + " exclude " + localvolume.NodeOf(target).String()
-		}
+	if err := volumes.GroupOf(view, users, r).CheckAllowed(target); err != nil {
+		return err.Error()
 	}
 	return ""
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/docker/go-units"
-
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
@@ -95,7 +93,7 @@ func Immovable(
 			checked[name] = true
 			group, err := volumes.NewGroup(v, users, name)
 			if err == nil {
-				err = checkGroup(ctx, v, group, settings.MoveLimit, engines)
+				err = checkGroup(ctx, v, group, settings.MoveLimit, engines, checked)
 			}
 			if err != nil {
 				reasons = append(reasons, fmt.Sprintf("%s of %s cannot move: %v", name, nameOf(t), err))
@@ -106,10 +104,17 @@ func Immovable(
 	return reasons
 }
 
-func checkGroup(ctx context.Context, v *store.View, g *volumes.Group, limit int64, engines localvolume.Engines) error {
-	isTarget := func(n *swarmv1.Node) bool { return g.CheckTarget(n) == nil && g.KeepsCopiesOn(n.GetId()) }
-	if !slices.ContainsFunc(slices.Collect(v.Nodes.All()), isTarget) {
-		return errors.New("no other node can take it; skep volume move says why for a node")
+// checkGroup returns why a drain would not move a group. It adds the volumes that the answer covers to checked.
+func checkGroup(
+	ctx context.Context, v *store.View, g *volumes.Group, limit int64, engines localvolume.Engines, checked map[string]bool,
+) error {
+	targets, err := g.Targets(false, nil, nil)
+	if err != nil {
+		return err
+	}
+	g = g.To(v.Nodes.Get(targets[0]), false)
+	for _, r := range g.Records {
+		checked[r.Name] = true
 	}
 	var size int64
 	for _, r := range g.Records {
@@ -121,8 +126,7 @@ func checkGroup(ctx context.Context, v *store.View, g *volumes.Group, limit int6
 		case usage.Immovable != "":
 			return errors.New(usage.Immovable)
 		case size > limit || limit == 0:
-			return fmt.Errorf("it has more than %s (--volume-move-limit); run skep volume move %s NODE first",
-				units.BytesSize(float64(limit)), g.Records[0].Name)
+			return fmt.Errorf("%w; run skep volume move %s NODE first", volumes.OverLimit(g.Records, limit), g.Records[0].Name)
 		}
 	}
 	return nil

@@ -28,7 +28,7 @@ func Effects(
 			effects = append(effects, t.GetServiceAnnotations().GetName()+" is global, and its task stops last")
 		case !tasks.Wanted(t), tasks.Occupies(replacement(v, t)), skeplabel.IsOneOff(s), neverRestarts(s):
 			effects = append(effects, nameOf(t)+" stops")
-		case site.Required && (keepData || slices.ContainsFunc(site.Volumes, localvolume.IsDirectory)):
+		case site.Required && keepData:
 			effects = append(effects, nameOf(t)+" stops, and waits for the node with its data: "+data)
 		case !relocate(t):
 			effects = append(effects, nameOf(t)+" has to wait, because no other node can take it now")

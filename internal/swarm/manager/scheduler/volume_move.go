@@ -28,6 +28,9 @@ func (cs *clusterState) planVolumeMoves(r *round) {
 	}
 	users := volumes.Users(r.view)
 	for _, g := range r.stranded {
+		if slices.ContainsFunc(r.ongoingMoves, func(m volumeMove) bool { return m.group == g }) {
+			continue // it follows the move of an earlier task
+		}
 		obstacle := cs.planVolumeMove(r, g, users)
 		if obstacle != "" {
 			r.report(g, cs.explainVolumeNode(r.view, g, obstacle))
@@ -55,23 +58,28 @@ func (cs *clusterState) planVolumeMove(r *round, g *group, users map[string][]*v
 	if err != nil {
 		return err.Error()
 	}
-	var targets []string
-	obstacle = "no other node can take it"
-	for n := range r.view.Nodes.All() {
-		switch {
-		case slices.Contains(unfit, n.GetId()) || together.CheckTarget(n) != nil:
-		case together.KeepsCopiesOn(n.GetId()):
-			targets = append(targets, n.GetId())
-		default:
-			obstacle = "no other node can take it without replacing other data (see skep volume ls, and --replace)"
-		}
+	targets, err := together.Targets(true, cs.nonTaskClaims, unfit)
+	if err != nil {
+		return cmp.Or(failure, err.Error())
 	}
 	places := cs.reserveTarget(r, g, targets)
 	if len(places) == 0 {
-		return cmp.Or(failure, obstacle)
+		return cmp.Or(failure, "no other node can take it")
 	}
 	r.volumeMoves = append(r.volumeMoves, volumeMove{record.Name, g, places[0]})
+	cs.reserveForFollowers(r, g, together.To(places[0].Node, true), places[0].Node.GetId())
 	return ""
+}
+
+// reserveForFollowers holds places on the target for the other waiting tasks that need the data which moves for first.
+func (cs *clusterState) reserveForFollowers(r *round, first *group, moving *volumes.Group, target string) {
+	for _, g := range cs.groupOrder {
+		if g != first && g.noNodeFits && g.site != nil && slices.ContainsFunc(g.site.Volumes, moving.Has) {
+			for _, place := range cs.reserveAmong(r, g, 1, []string{target}) {
+				r.ongoingMoves = append(r.ongoingMoves, volumeMove{g.site.Record.Name, g, place})
+			}
+		}
+	}
 }
 
 // reserveTarget reserves one of the targets for the task of g. If it can, it keeps the task's data with the other data

@@ -77,7 +77,7 @@ func Follows(v *store.View, site *Site, t *swarmv1.Task) bool {
 	switch {
 	case !site.Required, site.Unknown, site.Wait.Text != "", home.GetStatus().GetState() != swarmv1.NodeStatus_READY:
 		return false
-	case site.Record.SeparateCopy(nameOf(service)) != nil, localvolume.IsDirectory(site.Record.Name):
+	case site.Record.SeparateCopy(nameOf(service)) != nil:
 		return false
 	case tasks.NodeKeepsData(home), skeplabel.IsOneOff(service):
 		return false

@@ -1,11 +1,13 @@
 package volumes
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/go-units"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/randomid"
@@ -35,19 +37,15 @@ func StartMove(tx *store.Tx, req MoveRequest) (id string, names []string, err er
 		return "", nil, err
 	}
 	target := tx.Nodes.Get(req.To)
-	if err := group.CheckTarget(target); err != nil {
+	group = group.To(target, req.Automatic)
+	if err := group.CheckMove(target, req.Reserved); err != nil {
 		return "", nil, err
-	}
-	if !req.Automatic { // the scheduler has chosen that target
-		if err := group.checkRoom(tx.View, target, req.Reserved); err != nil {
-			return "", nil, err
-		}
 	}
 	move := &localvolume.Move{
 		ID: randomid.New(), To: localvolume.NodeOf(target), Phase: localvolume.Checking,
 		Automatic: req.Automatic, Replace: req.Replace,
 	}
-	for _, r := range group.Records {
+	for _, r := range slices.DeleteFunc(group.Records, isOnlyReserved) {
 		r.Move = move
 		if err := Put(tx, r); err != nil {
 			return "", nil, err
@@ -57,95 +55,67 @@ func StartMove(tx *store.Tx, req MoveRequest) (id string, names []string, err er
 	return move.ID, names, nil
 }
 
-// Group is a set of volumes on one node that must move together, because replicas write to several of them.
-type Group struct {
-	Records []*localvolume.Record
-	// Writers are the services with a replica that writes to one of the volumes at its home.
-	Writers []*swarmv1.Service
-	// replicas are those of their tasks that mount the volumes and should run.
-	replicas []*swarmv1.Task
+// isOnlyReserved reports whether a directory has a home, but cannot have data there: no task was ever assigned to it.
+func isOnlyReserved(r *localvolume.Record) bool { return r.Reserved && !r.Created && r.Claimant == "" }
+
+// moveReservations gives a new home to the directories in the group of first that are only reserved. It must be called
+// before the home of first changes.
+func moveReservations(tx *store.Tx, first *localvolume.Record, to localvolume.Node, automatic bool) (err error) {
+	for _, r := range GroupOf(tx.View, Users(tx.View), first).To(tx.Nodes.Get(to.ID), automatic).Records {
+		if isOnlyReserved(r) {
+			r.Node = to
+			err = cmp.Or(err, Put(tx, r))
+		}
+	}
+	return err
 }
 
-// NewGroup returns the group of a volume, or an error that says why it cannot move now. users is the result
-// of Users.
-func NewGroup(v *store.View, users map[string][]*User, volume string) (*Group, error) {
-	first := Get(v, volume)
-	if first == nil {
-		return nil, errUnknown(volume)
-	}
-	if first.State != localvolume.Placed {
-		return nil, unmet("volume %s has no current copy to move (it is %s); see skep volume ls", volume, first.State)
-	}
-	g := GroupOf(v, users, first)
+// checkSource returns an error if the group cannot leave its home now.
+func (g *Group) checkSource() error {
+	hasData := slices.ContainsFunc(g.Records, func(r *localvolume.Record) bool { return r.Created })
 	for _, r := range g.Records {
-		if r.Move != nil {
-			return nil, unmet("volume %s is being moved to %s already", r.Name, r.Move.To)
-		}
-		if localvolume.IsDirectory(r.Name) {
-			return nil, unmet("skep does not move the directory %s; stop its services, copy it, "+
-				"and run skep volume use %[1]s NODE", r.Name)
-		}
-		if !r.Created {
-			return nil, unmet("volume %s has not been created on %s yet", r.Name, r.Node)
-		}
-		if r.Unverified {
-			return nil, unmet("another node may have newer data of volume %s; if not: skep volume use %[1]s %s", r.Name, r.Node)
+		switch {
+		case r.Move != nil:
+			return unmet("volume %s is being moved to %s already", r.Name, r.Move.To)
+		case !r.Created && (!isOnlyReserved(r) || !hasData):
+			return unmet("volume %s has not been created on %s yet", r.Name, r.Node)
+		case r.Unverified:
+			return unmet("another node may have newer data of volume %s; if not: skep volume use %[1]s %s", r.Name, r.Node)
 		}
 	}
-	return g, checkEnd(v.Nodes.Get(first.Node.ID), first.Node)
+	home := g.view.Nodes.Get(g.Home().ID)
+	return cmp.Or(checkEnd(home, g.Home()), g.checkDirectories(home))
 }
 
-// GroupOf is like NewGroup, but checks nothing.
-func GroupOf(v *store.View, users map[string][]*User, first *localvolume.Record) *Group {
-	g := &Group{Records: []*localvolume.Record{first}}
-	for i := 0; i < len(g.Records); i++ {
-		for _, u := range users[g.Records[i].Name] {
-			if u.Mount.NeedsHome && g.Records[i].SeparateCopy(u.Name()) == nil {
-				g.addUser(v, u)
-			}
+// checkDirectories returns an error if the group has a directory, and n is too old to move one.
+func (g *Group) checkDirectories(n *swarmv1.Node) error {
+	for _, r := range g.Records {
+		if localvolume.IsDirectory(r.Name) && !extension.CapabilitiesOf(n.GetDescription()).StackData {
+			return unmet("skep on %s is too old to move the directory %s; upgrade it first", localvolume.NodeOf(n), r.Name)
 		}
 	}
-	return g
+	return nil
 }
 
-// addUser adds a writer, and the other volumes that its replicas have on the group's node. Data of another service
-// stays if they only read it. A reader takes only its anonymous volumes along.
-func (g *Group) addUser(v *store.View, u *User) {
-	slot := localvolume.FirstSlot(u.Service)
-	if u.Mount.Exclusive && len(u.Tasks) > 0 {
-		slot = u.Tasks[0].GetSlot()
+// CheckTarget returns an error if a user cannot move the group to a node, or its followers could not run there.
+func (g *Group) CheckTarget(n *swarmv1.Node) error { return g.To(n, false).CheckMove(n, nil) }
+
+// CheckMove is CheckTarget for a result of To. reserved is MoveRequest.Reserved. The followers of the data that is on
+// its way to the node need their room, too.
+func (g *Group) CheckMove(n *swarmv1.Node, reserved *nodeset.Allocation) error {
+	if err := cmp.Or(g.checkSource(), g.checkReceiver(n), g.checkMounts(n), g.checkDirectories(n)); err != nil {
+		return err
 	}
-	mounts, seen := localvolume.MountsOfSlot(u.Service, slot), map[uint64]bool{}
-	for _, t := range u.Tasks {
-		if m, _ := MountOf(v, t, u.Mount.Name); !m.Bound || !tasks.Active(t) || seen[t.GetSlot()] {
-			continue
-		}
-		seen[t.GetSlot()] = true
-		mounts = append(mounts, localvolume.MountsOfSlot(u.Service, t.GetSlot())...)
-		if u.Mount.Writes && !slices.Contains(g.replicas, t) {
-			g.replicas = append(g.replicas, t)
+	for r := range All(g.view) {
+		if r.Move != nil && r.Move.To.ID == n.GetId() {
+			g = union(g.partOf(r), g)
 		}
 	}
-	if u.Mount.Writes && !slices.Contains(g.Writers, u.Service) {
-		g.Writers = append(g.Writers, u.Service)
-	}
-	for _, m := range mounts {
-		known := slices.ContainsFunc(g.Records, func(r *localvolume.Record) bool { return r.Name == m.Name })
-		if known || !m.NeedsHome || (!u.Mount.Writes && m.Target == "") {
-			continue
-		}
-		r := Get(v, m.Name)
-		if r != nil && r.State == localvolume.Placed && r.Node.ID == g.Records[0].Node.ID && mayMove(m, r) {
-			g.Records = append(g.Records, r)
-		}
-	}
+	return g.checkRoom(n, reserved)
 }
 
-// mayMove reports whether a task with this mount may cause a move: it writes to the volume, or no service ever did.
-func mayMove(m localvolume.Mount, r *localvolume.Record) bool { return m.Writes || r.Owner == "" }
-
-// CheckTarget returns an error if the group cannot move to a node, or its writers could not run there.
-func (g *Group) CheckTarget(n *swarmv1.Node) error {
+// checkReceiver has the checks of a node that moves and standbys share, except for checkRoom.
+func (g *Group) checkReceiver(n *swarmv1.Node) error {
 	if n == nil {
 		return errdefs.ErrNotFound.WithMessage("the target of the move is not a node of the swarm")
 	}
@@ -167,9 +137,34 @@ func (g *Group) CheckTarget(n *swarmv1.Node) error {
 			return unmet("service %s uses a volume %s of its own on %s", c.Service, r.Name, target)
 		}
 	}
-	for _, s := range g.Writers {
+	return g.checkConstraints(n)
+}
+
+// CheckAllowed returns an error if a follower of the first volume's part is not allowed on a node, whatever the node's
+// load and state. A move of the other parts to that node leaves this part behind.
+func (g *Group) CheckAllowed(n *swarmv1.Node) error {
+	return cmp.Or(g.parts[0].checkConstraints(n), g.parts[0].checkMounts(n))
+}
+
+func (g *Group) checkConstraints(n *swarmv1.Node) error {
+	for _, s := range g.required {
 		if !MeetsConstraints(s.GetSpec().GetTask(), n) {
-			return unmet("node %s does not meet the constraints of service %s; change them first", target, nameOf(s))
+			return unmet("node %s does not meet the constraints of service %s; change them first", localvolume.NodeOf(n), nameOf(s))
+		}
+	}
+	return nil
+}
+
+// checkMounts returns an error if a follower mounts something without a home that a node lacks.
+func (g *Group) checkMounts(n *swarmv1.Node) error {
+	target := localvolume.NodeOf(n)
+	for _, s := range g.required {
+		for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
+			r, _ := RecordFor(g.view, m)
+			restricts := r != nil && (r.State == localvolume.Shared || r.PerNode)
+			if restricts && !slices.Contains(r.Candidates, target.ID) {
+				return unmet("node %s lacks %s, which service %s mounts; provide it there first", target, r.Name, nameOf(s))
+			}
 		}
 	}
 	return nil
@@ -177,8 +172,8 @@ func (g *Group) CheckTarget(n *swarmv1.Node) error {
 
 // checkRoom returns an error if the group's replicas would not fit on a node beside its other tasks and
 // MoveRequest.Reserved.
-func (g *Group) checkRoom(v *store.View, n *swarmv1.Node, reserved *nodeset.Allocation) error {
-	nodes := nodeset.New()
+func (g *Group) checkRoom(n *swarmv1.Node, reserved *nodeset.Allocation) error {
+	v, nodes := g.view, nodeset.New()
 	nodes.Update(n)
 	if reserved != nil {
 		nodes.Allocate(n.GetId(), *reserved)
@@ -198,6 +193,30 @@ func (g *Group) checkRoom(v *store.View, n *swarmv1.Node, reserved *nodeset.Allo
 		}
 	}
 	return nil
+}
+
+// Targets returns the IDs of the nodes to which the group can move without a user's command, and which take the most of
+// it. Without any, it returns the reason. automatic is as in To, reserved has MoveRequest.Reserved by node ID, and the
+// unfit nodes are left out.
+func (g *Group) Targets(automatic bool, reserved map[string]*nodeset.Allocation, unfit []string) ([]string, error) {
+	bySize, most, example := map[int][]string{}, 0, ""
+	for n := range g.view.Nodes.All() {
+		id, moving := n.GetId(), g.To(n, automatic)
+		switch err := moving.CheckMove(n, reserved[id]); {
+		case id == g.Home().ID, slices.Contains(unfit, id):
+		case err != nil:
+			example = cmp.Or(example, " ("+err.Error()+")")
+		case !moving.KeepsCopiesOn(id):
+			example = " without replacing other data (see skep volume ls, and --replace)"
+		default:
+			size := len(moving.Records)
+			bySize[size], most = append(bySize[size], id), max(most, size)
+		}
+	}
+	if most == 0 {
+		return nil, unmet("no other node can take it%s", example)
+	}
+	return bySize[most], nil
 }
 
 // KeepsCopiesOn reports whether a move to a node would keep all recorded data that exists only there.
@@ -282,7 +301,8 @@ type Arrival struct {
 // FinishMove makes the target of a move the home. arrivals has an entry for the name of each volume.
 func FinishMove(tx *store.Tx, moveID string, arrivals map[string]Arrival, now time.Time) error {
 	for _, r := range Moving(tx.View, moveID) {
-		if err := retokenStandbys(tx, r, arrivals[r.Name].Token); err != nil {
+		err := cmp.Or(moveReservations(tx, r, r.Move.To, r.Move.Automatic), retokenStandbys(tx, r, arrivals[r.Name].Token))
+		if err != nil {
 			return err
 		}
 		r.LastMove = resultOf(r, now)
@@ -322,6 +342,15 @@ func RetryAt(r *localvolume.Record, now time.Time) time.Time {
 		return time.Time{}
 	}
 	return last.At.Add(retryDelay(last))
+}
+
+// OverLimit returns the error for volumes that together are too large to move without a user's command.
+func OverLimit(records []*localvolume.Record, limit int64) error {
+	subject := "it has"
+	if len(records) > 1 {
+		subject = fmt.Sprintf("the %d volumes that move together have", len(records))
+	}
+	return fmt.Errorf("%s more than %s (--volume-move-limit)", subject, units.BytesSize(float64(limit)))
 }
 
 func unmet(format string, args ...any) error {

@@ -72,6 +72,10 @@ func Abandoned(v *store.View, s *localvolume.Standby) map[string]string {
 	return tokens
 }
 
+func withoutAbandoned(v *store.View, s *localvolume.Standby) *localvolume.Standby {
+	return s.Without(Abandoned(v, s))
+}
+
 // WhyUnreadable says why the current data of some volumes is not certainly at hand, or returns "". Their standbys may
 // be all that is left then, so they stay as they are.
 func WhyUnreadable(v *store.View, names []string) string {
@@ -90,11 +94,11 @@ func WhyUnreadable(v *store.View, names []string) string {
 	return ""
 }
 
-// StandbyOf returns the standby with the newest data of a volume, or nil.
+// StandbyOf returns the standby with the newest data of a volume, or nil. The result lacks the Abandoned volumes.
 func StandbyOf(v *store.View, volume string) *localvolume.Standby {
 	for _, s := range Standbys(v) {
-		if s.Tokens[volume] != "" && !s.Time.IsZero() && len(Abandoned(v, s)) == 0 {
-			return s
+		if s.Tokens[volume] != "" && !s.Time.IsZero() && Abandoned(v, s)[volume] == "" {
+			return withoutAbandoned(v, s)
 		}
 	}
 	return nil
@@ -117,6 +121,9 @@ func LastResort(v *store.View, otherwise, volume string) string {
 }
 
 // CheckFailover returns the standby of a volume, or the reason why it cannot become the current data now.
+//
+// The result has only the volumes that the failover takes. A volume stays out if it has a newer standby, if it has moved
+// to another home, or if the constraints of its followers now exclude the standby's node.
 func CheckFailover(v *store.View, volume string) (*localvolume.Standby, error) {
 	if Get(v, volume) == nil {
 		return nil, errUnknown(volume)
@@ -128,6 +135,17 @@ func CheckFailover(v *store.View, volume string) (*localvolume.Standby, error) {
 	if tasks.NodeDown(v.Nodes.Get(s.Node.ID)) {
 		return nil, unmet("the standby of volume %s is on %s, which is down", volume, s.Node)
 	}
+	in, n := scope{view: v, users: Users(v), forStandby: true}, v.Nodes.Get(s.Node.ID)
+	g := in.partOf(Get(v, volume))
+	for _, name := range s.Volumes() {
+		part := in.partOf(Get(v, name))
+		hasMoved := g.Home().ID != "" && part.Home().ID != "" && part.Home().ID != g.Home().ID
+		if name != volume && (hasMoved || StandbyOf(v, name).ID != s.ID || part.checkConstraints(n) != nil) {
+			delete(s.Tokens, name)
+		} else {
+			g = union(g, part)
+		}
+	}
 	if WhyUnreadable(v, s.Volumes()) == "" {
 		return nil, unmet("%s is up, and has newer data than the standby; to keep that, move the data instead. If the "+
 			"machine has just failed, wait until it is Down. If its disk is broken, shut it down first", Get(v, volume).Node)
@@ -137,15 +155,24 @@ func CheckFailover(v *store.View, volume string) (*localvolume.Standby, error) {
 			return nil, err
 		}
 	}
+	if err := cmp.Or(g.checkConstraints(n), g.checkMounts(n), g.checkRoom(n, nil)); err != nil {
+		return nil, err
+	}
 	return s, nil
 }
 
 // FailOver makes the node of a standby the home of its volumes. found has its answers after the installation.
 func FailOver(tx *store.Tx, s *localvolume.Standby, found map[string]localvolume.Facts, now time.Time) error {
 	for _, name := range s.Volumes() {
-		if err := Use(tx, name, s.Node.ID, found[name], now); err != nil {
+		r := cmp.Or(Get(tx.View, name), &localvolume.Record{Name: name})
+		if err := cmp.Or(moveReservations(tx, r, s.Node, false), Use(tx, name, s.Node.ID, found[name], now)); err != nil {
 			return err
 		}
 	}
-	return PutStandby(tx, &localvolume.Standby{ID: s.ID, Node: s.Node})
+	for _, stored := range Standbys(tx.View) {
+		if stored.ID == s.ID {
+			return PutStandby(tx, stored.Without(s.Tokens))
+		}
+	}
+	return nil
 }

@@ -13,7 +13,7 @@ import (
 // StandbyKind is the kind of the resources that hold a Standby, as JSON. The JSON names must not change.
 const StandbyKind = "skep.standby"
 
-// Standby is a copy of all data of one replica on another node, where no container sees it.
+// Standby is a copy of some volumes at one moment, on another node, where no container sees it.
 type Standby struct {
 	// ID names its directory on the node.
 	ID   string `json:"id"`
@@ -27,12 +27,22 @@ type Standby struct {
 	// Error says why the round after that one has failed. Unfit is the time of that failure if it is due to Node.
 	Error string    `json:"error,omitempty"`
 	Unfit time.Time `json:"unfit,omitzero"`
-	// ImageError says why Node lacks an image that the replica needs.
+	// Images identifies the images that Node was last asked to get.
+	Images string `json:"images,omitempty"`
+	// ImageError says why Node lacks one of them.
 	ImageError string `json:"imageError,omitempty"`
 }
 
 // Volumes returns the names of the volumes, sorted.
 func (s *Standby) Volumes() []string { return slices.Sorted(maps.Keys(s.Tokens)) }
+
+// Without returns a copy of s that lacks the volumes in tokens.
+func (s *Standby) Without(tokens map[string]string) *Standby {
+	rest := *s
+	rest.Tokens = maps.Clone(s.Tokens)
+	maps.DeleteFunc(rest.Tokens, func(name, _ string) bool { return tokens[name] != "" })
+	return &rest
+}
 
 // RoundCost is the bytes that one renewal of a standby has sent, and how long it has frozen the writers.
 type RoundCost struct {

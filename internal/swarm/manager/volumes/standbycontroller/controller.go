@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"sync"
 	"time"
 
@@ -105,27 +104,29 @@ func (c Controller) start(ctx context.Context, goroutines *sync.WaitGroup, s ste
 	return j
 }
 
-// renew makes a round, and stores its result. The data comes before the images, because only it cannot be got later.
+// renew makes a round if one is due, provides the images, and stores the results. The data comes before the images,
+// because only it cannot be got later.
 func (c Controller) renew(ctx context.Context, s step) (failure error) {
 	result := *s.standby
-	result.Tokens, result.Time = s.protection.Tokens(), time.Now()
-	result.LastRound, failure = c.Engines.RenewStandby(ctx, &result, s.protection.Home().ID)
-	if failure != nil {
-		return c.record(ctx, s, *s.standby, failure)
-	}
-	if err := c.record(ctx, s, result, nil); err != nil {
-		return err
-	}
-	imageError := ""
-	for _, writer := range s.protection.Writers {
-		if err := c.Engines.ProvideImage(ctx, result.Node.ID, writer); err != nil {
-			imageError = fmt.Sprintf("%.*s", maxReason, err)
+	if s.needsRound(time.Now()) {
+		result.Tokens, result.Time = s.protection.Tokens(), time.Now()
+		result.LastRound, failure = c.Engines.RenewStandby(ctx, &result, s.protection.Home().ID)
+		if failure != nil {
+			return c.record(ctx, s, *s.standby, failure)
+		}
+		if err := c.record(ctx, s, result, nil); err != nil {
+			return err
 		}
 	}
-	if imageError == result.ImageError {
+	result.Images, result.ImageError = s.images(), ""
+	for _, follower := range s.protection.Followers {
+		if err := c.Engines.ProvideImage(ctx, result.Node.ID, follower); err != nil {
+			result.ImageError = fmt.Sprintf("%.*s", maxReason, err)
+		}
+	}
+	if result.Images == s.standby.Images && result.ImageError == s.standby.ImageError {
 		return nil
 	}
-	result.ImageError = imageError
 	return c.record(ctx, s, result, nil)
 }
 
@@ -151,11 +152,10 @@ func (c Controller) end(ctx context.Context, s step) (err error) {
 	write := func(tx *store.Tx) error { return volumes.DeleteStandby(tx, s.standby) }
 	switch s.action {
 	case setAside:
-		part, rest := *s.standby, *s.standby
-		part.Tokens, rest.Tokens = s.abandoned, maps.Clone(rest.Tokens)
-		maps.DeleteFunc(rest.Tokens, func(name, _ string) bool { return s.abandoned[name] != "" })
+		part := *s.standby
+		part.Tokens = s.abandoned
 		_, err = c.Engines.InstallStandby(ctx, &part, true)
-		write = func(tx *store.Tx) error { return volumes.PutStandby(tx, &rest) }
+		write = func(tx *store.Tx) error { return volumes.PutStandby(tx, s.standby.Without(s.abandoned)) }
 	case remove:
 		err = c.checkHomes(ctx, s.standby)
 		if err == nil {

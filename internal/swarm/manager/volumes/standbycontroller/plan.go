@@ -1,12 +1,15 @@
 package standbycontroller
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -35,19 +38,20 @@ func plan(v *store.View, now time.Time) (steps []step) {
 	for _, p := range volumes.Protections(v) {
 		next, _ := p.Next(v, now)
 		isComplete := next != nil && !next.Time.IsZero() && next == p.Standbys[0] && next.Error == ""
+		isComplete = isComplete && maps.Equal(next.Tokens, p.Tokens())
 		for _, s := range p.Standbys {
-			wanted[s.ID] = s == next || !isComplete
+			wanted[s.ID] = wanted[s.ID] || s == next || !isComplete
 		}
 		if next != nil && next.ID == "" {
 			steps = append(steps, step{action: create, standby: next, protection: p})
-		} else if next != nil {
+		} else if next != nil && len(volumes.Abandoned(v, next)) == 0 { // those are set aside first
 			steps = append(steps, step{action: renew, standby: next, protection: p})
 		}
 	}
 	for _, s := range volumes.Standbys(v) {
 		n, abandoned := v.Nodes.Get(s.Node.ID), volumes.Abandoned(v, s)
 		switch {
-		case wanted[s.ID], len(abandoned) == 0 && volumes.WhyUnreadable(v, s.Volumes()) != "":
+		case len(abandoned) == 0 && (wanted[s.ID] || volumes.WhyUnreadable(v, s.Volumes()) != ""):
 		case n == nil:
 			steps = append(steps, step{action: forget, standby: s})
 		case tasks.NodeDown(n):
@@ -60,9 +64,24 @@ func plan(v *store.View, now time.Time) (steps []step) {
 	return steps
 }
 
-// isDue reports whether a step should begin. A time in the future is from a leader with a wrong clock.
+// isDue reports whether a step should begin.
 func (s step) isDue(now time.Time) bool {
-	return s.action != renew || s.standby.Error != "" || now.Sub(s.standby.Time).Abs() >= s.protection.Interval ||
+	return s.action != renew || s.needsRound(now) || s.standby.Images != s.images()
+}
+
+// images returns Standby.Images for the present versions of the followers.
+func (s step) images() string {
+	sum := sha256.New()
+	for _, follower := range s.protection.Followers {
+		image, ids := extension.ImageToCopy(follower.GetSpec().GetTask().GetContainer())
+		fmt.Fprintln(sum, image, ids)
+	}
+	return fmt.Sprintf("%.8x", sum.Sum(nil))
+}
+
+// needsRound reports whether the data should be copied. A time in the future is from a leader with a wrong clock.
+func (s step) needsRound(now time.Time) bool {
+	return s.standby.Error != "" || now.Sub(s.standby.Time).Abs() >= s.protection.Interval ||
 		!maps.Equal(s.standby.Tokens, s.protection.Tokens())
 }
 

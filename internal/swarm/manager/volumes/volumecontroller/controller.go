@@ -184,7 +184,7 @@ func (c *Controller) reconcileAll(ctx context.Context, view *store.View, due []*
 			changes = append(changes, change{v.name, old, next})
 		case v.incomplete.Load(), v.hasWaitingTask(): // no event says that a disk was mounted
 			checks[v.name] = check{v.inputs, time.Now().Add(recheckInterval)}
-		case volumes.IsFilledByMachine(v.users):
+		case volumes.IsFilledByMachine(v.users), next != nil && next.NeverHadHome(): // moves depend on its Candidates
 			checks[v.name] = check{v.inputs, time.Now().Add(refillInterval)}
 		default:
 			checks[v.name] = check{inputs: v.inputs}

@@ -22,13 +22,6 @@ func TestDirectory_hasAHomeWhileALabeledServiceWritesToIt(t *testing.T) {
 		s.wantRunning("backup", "n2")
 
 		s.setAvailability("n2", swarmv1.NodeSpec_DRAIN)
-		s.wantWaiting("db", "which is drained", "copy the directory, and run skep volume use /srv/db NODE")
-		s.wantWaiting("backup", "which is drained")
-		s.deploy("db", mounting(directory+"/", "data"), waiting(), replicas(0))
-		s.wantRunning("db")
-		s.fill("n1", directory, "rows")
-		s.use(directory, "n1")
-		s.deploy("db", mounting(directory+"/", "data"), waiting())
 		s.wantRunning("backup", "n1")
 		s.wantRunning("db", "n1") // the drain has taken its volume there
 
@@ -89,18 +82,14 @@ func TestDirectory_withoutTheLabelKeepsItsReplicaWhileItsNodeCanRunIt(t *testing
 	})
 }
 
-func TestDirectory_comesBeforeTheVolumesOfItsReplicaInTheAdvice(t *testing.T) {
+func TestDirectory_thatWasCopiedByHandIsJoinedByTheVolumesOfItsReplica(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		mounts := mounting("data", "log", directory)
 		s.fill("n2", directory, "rows")
 		s.deploy("db", mounts, waiting())
 		s.wantRunning("db", "n2")
-		s.setAvailability("n2", swarmv1.NodeSpec_DRAIN)
-		s.wantWaiting("db", "copy the directory, and run skep volume use /srv/db NODE")
-
 		s.deploy("db", mounts, waiting(), replicas(0))
 		s.wantRunning("db")
-		s.setAvailability("n2", swarmv1.NodeSpec_ACTIVE)
 		s.fill("n1", directory, "rows")
 		s.use(directory, "n1")
 		s.deploy("db", mounts, waiting())

@@ -28,6 +28,7 @@ type disk struct {
 	staged  map[string]string // by volume and attempt
 
 	standbys     map[string]map[string]string // contents by ID and volume
+	images       []string
 	lacksImage   bool
 	livePassTime time.Duration
 }
@@ -132,8 +133,9 @@ func (e *engines) Usage(_ context.Context, node, volume string, _ int64) (u loca
 	return u, err
 }
 
-func (e *engines) ProvideImage(_ context.Context, node string, _ *swarmv1.Service) (failure error) {
+func (e *engines) ProvideImage(_ context.Context, node string, s *swarmv1.Service) (failure error) {
 	err := e.on(node, func(d *disk) {
+		d.images = append(d.images, s.GetSpec().GetTask().GetContainer().GetImage())
 		if d.lacksImage {
 			failure = errors.New("no such image")
 		}

@@ -29,7 +29,7 @@ func (m *mover) check(ctx context.Context) (size int64, err error) {
 		}
 		size, userMapping, m.sourceFree = size+usage.Bytes, usage.UserMapping, usage.Free
 		if limit > 0 && size > limit {
-			return 0, fmt.Errorf("it has more than %s (--volume-move-limit)", units.BytesSize(float64(limit)))
+			return 0, volumes.OverLimit(m.records, limit)
 		}
 	}
 	for _, r := range m.records {

@@ -21,21 +21,21 @@ import (
 func (m *mover) prepareTarget(ctx context.Context) error {
 	view := m.cfg.Store.View()
 	running := slices.DeleteFunc(m.occupants(view), func(t *swarmv1.Task) bool { return !tasks.Wanted(t) })
-	if m.move.Phase != localvolume.Checking || len(running) == 0 {
+	if m.move.Phase != localvolume.Checking {
 		return nil
 	}
-	for _, s := range volumes.GroupOf(view, volumes.Users(view), m.records[0]).Writers {
-		if !slices.ContainsFunc(running, func(t *swarmv1.Task) bool { return t.GetServiceId() == s.GetId() }) {
-			continue
-		}
-		if err := m.cfg.Engines.ProvideImage(ctx, m.move.To.ID, s); err != nil {
+	group := volumes.GroupOf(view, volumes.Users(view), m.records[0])
+	for _, s := range group.To(view.Nodes.Get(m.move.To.ID), m.move.Automatic).Followers {
+		// A service that does not run may have no image anywhere, which must not hold the others back.
+		runs := slices.ContainsFunc(running, func(t *swarmv1.Task) bool { return t.GetServiceId() == s.GetId() })
+		if err := m.cfg.Engines.ProvideImage(ctx, m.move.To.ID, s); err != nil && runs {
 			return err
 		}
 	}
 	// The source stores checksums between the passes. A full disk must not keep a volume from moving away.
 	const checksumShare = 20
 	canCopyLive := volumes.CopiesLive(view.Nodes.Get(m.from.ID)) && volumes.CopiesLive(view.Nodes.Get(m.move.To.ID))
-	if !canCopyLive || m.sourceFree <= m.move.Size/checksumShare {
+	if len(running) == 0 || !canCopyLive || m.sourceFree <= m.move.Size/checksumShare {
 		return nil
 	}
 	m.attempt = randomid.New()

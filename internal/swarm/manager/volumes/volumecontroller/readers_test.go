@@ -34,9 +34,9 @@ func TestReader_neverMovesTheDataOfAnotherService(t *testing.T) {
 		s.wantRunning("report", "n1")
 		s.deploy("report", mounting("data:ro", "out"), shop, constrained("node.id==n2"))
 		s.wantWaiting("report", "does not meet the constraints")
-		s.move("out", "n2")
-		s.wantWaiting("report", "skep volume move data n2")
 		s.wantRunning("db", "n1")
+		s.move("out", "n2") // a user's move takes the stack
+		s.wantRunning("report", "n2")
 	})
 }
 
