@@ -12,7 +12,7 @@ import (
 func TestHomes(t *testing.T) {
 	t.Parallel()
 	s := newSwarm(t, "worker")
-	t.Run("skep deploy gives data that is mounted together one home", s.testDeploy)
+	t.Run("skep deploy gives the data of a stack one home", s.testDeploy)
 	t.Run("two volumes that are apart wait for a move", s.testApart)
 	t.Run("a reader's constraint moves no database", s.testReaderConstraint)
 	t.Run("a running container blocks adoption", s.testRunningContainer)
@@ -29,16 +29,31 @@ func (s *swarm) testDeploy(t *testing.T) {
 x-all: &all {image: "tiny:1", command: [tiny, sleep], network_mode: bridge}
 services:
   busy: {<<: *all, deploy: {placement: {constraints: [node.hostname==n2]}}}
+  redis: {<<: *all, image: "declares:1"}
+  queue: {<<: *all, image: "declares:1", restart: "no"}
+  alone: {<<: *all, volumes: ["alone:/data"]}
   db: {<<: *all, volumes: ["db:/data"], depends_on: [busy]}
   cache: {<<: *all, volumes: ["cache:/data"], depends_on: [busy]}
   app: {<<: *all, volumes: ["app:/data"], depends_on: [db], deploy: {placement: {constraints: [node.hostname==n2]}}}
   backup: {<<: *all, volumes: ["db:/db:ro", "cache:/cache:ro", "app:/app:ro"], depends_on: [app]}
-volumes: {db: , cache: , app: }
+volumes: {db: , cache: , app: , alone: }
 `
+	for _, n := range s.nodes() {
+		base := s.dockerAt(t, n.Host(), "create", image, "tiny", "sleep")
+		s.dockerAt(t, n.Host(), "commit", "-c", "VOLUME /data", base, "declares:1")
+		s.dockerAt(t, n.Host(), "rm", base)
+	}
 	path := filepath.Join(t.TempDir(), "compose.yaml")
 	must(t, os.WriteFile(path, []byte(file), 0o600))
 	s.run(t, s.n1, s.exe, "deploy", "--host", s.n1.api, "--timeout", waitTimeout.String(), "-f", path, "shop")
-	s.wantOn(t, "shop_backup.1", s.n2)
+	for _, service := range []string{"backup", "alone", "redis", "queue"} {
+		s.wantOn(t, "shop_"+service+".1", s.n2)
+	}
+	for _, n := range []*node{s.n1, s.n3} {
+		if left := s.dockerAt(t, n.Host(), "volume", "ls", "-q", "-f", "name=shop_"); left != "" {
+			t.Errorf("%s has the volumes %s", n.Name, left)
+		}
+	}
 	s.waitForCopies(t, "shop_db", "n2 current")
 	s.docker(t, "stack", "rm", "shop")
 }

@@ -14,6 +14,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // slowPullEngine takes an hour to prepare tasks with the image far.
@@ -113,6 +114,36 @@ func TestWorker_retriesWhileTheEngineIsUnavailable(t *testing.T) {
 			if u.GetStatus().GetState() != running {
 				t.Errorf("task %s was reported with the status %v, want running", u.GetTaskId(), u.GetStatus())
 			}
+		}
+	})
+}
+
+// declaringEngine has images that declare the volume /data.
+type declaringEngine struct{ *sim.Executor }
+
+func (e declaringEngine) Prepare(ctx context.Context, t *swarmv1.Task, files []executor.File) error {
+	if extension.NotesOf(t).AwayFromHome {
+		return &executor.NewVolumesError{Volumes: map[string]string{"/data": ""}}
+	}
+	return e.Executor.Prepare(ctx, t, files)
+}
+
+func TestWorker_startsATaskAwayFromHomeOnlyIfNoLeaderReplacesIt(t *testing.T) {
+	engine := declaringEngine{sim.New(sim.Timing{})}
+	runWorker(t, engine, func(w *worker) {
+		m := tasksOf("redis", 1)
+		extension.SetNotes(m.GetChanges()[0].GetAssignment().GetTask(), extension.TaskNotes{AwayFromHome: true})
+		w.applyAssignments(m)
+		time.Sleep(replacementTimeout - time.Second)
+		w.mu.Lock()
+		status := w.tasks["redis0"].status
+		w.mu.Unlock()
+		if status.GetState() != swarmv1.TaskState_PREPARING || len(status.GetContainer().GetAnonymousVolumes()) != 1 {
+			t.Errorf("the waiting task has the status %v", status)
+		}
+		time.Sleep(2 * time.Second)
+		if len(engine.Running()) != 1 {
+			t.Error("the task still waits")
 		}
 	})
 }

@@ -86,6 +86,12 @@ func (e *SetupError) Error() string { return e.Err.Error() }
 
 func (e *SetupError) Unwrap() error { return e.Err }
 
+// NewVolumesError is returned by Prepare if a task with the note AwayFromHome needs new anonymous volumes. The task has
+// no container then. Volumes has an empty name for each of their targets.
+type NewVolumesError struct{ Volumes map[string]string }
+
+func (*NewVolumesError) Error() string { return "the task's new volumes belong on another node" }
+
 // ExitError is returned for tasks that failed.
 type ExitError struct {
 	Code int

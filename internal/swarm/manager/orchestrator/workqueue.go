@@ -107,9 +107,9 @@ func (q *workqueue) onCommit(v *store.View, c *store.Commit, now time.Time) {
 }
 
 // serviceNeedsPlan reports whether a service was created, removed, updated, resumed or run again, or has
-// got other ports. old is nil in the first two cases.
+// got other ports or more anonymous volumes. old is nil in the first two cases.
 func serviceNeedsPlan(old, s *swarmv1.Service) bool {
-	if old == nil {
+	if old == nil || len(s.GetAnonymousVolumes()) > len(old.GetAnonymousVolumes()) {
 		return true
 	}
 	updated := old.GetSpec() != s.GetSpec() || old.GetSpecVersion().GetIndex() != s.GetSpecVersion().GetIndex()

@@ -224,6 +224,16 @@ func (cs *clusterState) reserveAroundHomes(r *round, g *group, count int, among 
 	return cs.nodes.Place(g.requirements, count, r.now, among...)
 }
 
+// isAwayFromHome reports whether the volumes that the image of t may declare could belong on another node than nodeID.
+// That includes a stack without a home: its tasks start side by side, and each would make its own node the home.
+func (cs *clusterState) isAwayFromHome(r *round, t *swarmv1.Task, nodeID string) bool {
+	if t.GetSlot() != 1 || !localvolume.TaskKeepsAnonymous(t) || r.view.Nodes.Len() == 1 {
+		return false
+	}
+	stack := localvolume.HomeStack(r.view.Services.Get(t.GetServiceId()), localvolume.Mount{NeedsHome: true, PerSlot: true})
+	return stack != "" && cs.homePlanOf(r).stacks[nodeID][stack] == 0
+}
+
 func oneIf(condition bool) int {
 	if condition {
 		return 1

@@ -110,15 +110,11 @@ func (r *round) changedFor(g *group) []string {
 func (cs *clusterState) reserve(r *round, g *group, count int, among ...string) (places []nodeset.Placement) {
 	if g.key.node == "" && len(among) != 1 && competes(g.first()) {
 		places = cs.reserveAroundHomes(r, g, count, among)
-		if len(places) < count {
-			places = append(places, cs.nodes.Place(g.requirements, count-len(places), r.now, among...)...)
-		}
-		return places
 	}
-	if g.key.node == "" {
-		return cs.nodes.Place(g.requirements, count, r.now, among...)
+	if g.key.node == "" && len(places) < count {
+		return append(places, cs.nodes.Place(g.requirements, count-len(places), r.now, among...)...)
 	}
-	for range count {
+	for range count - len(places) {
 		at, ok := cs.nodes.PlaceOn(g.requirements, g.key.node)
 		if !ok {
 			break

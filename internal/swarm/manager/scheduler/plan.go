@@ -54,10 +54,11 @@ type slotKey struct {
 // statusUpdate is a planned change of a task's status. If the state is ASSIGNED, placement names the
 // node, and the task's resources are already reserved there.
 type statusUpdate struct {
-	task      *swarmv1.Task
-	status    *swarmv1.TaskStatus
-	group     *group // nil for evicted tasks
-	placement nodeset.Placement
+	task         *swarmv1.Task
+	status       *swarmv1.TaskStatus
+	group        *group // nil for evicted tasks
+	placement    nodeset.Placement
+	awayFromHome bool // see extension.TaskNotes
 }
 
 // plan decides one round. It does not write to the store.
@@ -69,6 +70,9 @@ func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 	cs.placeTasks(r, pinnedGroups)
 	cs.planVolumeMoves(r)
 	cs.placeTasks(r, otherGroups)
+	for i, u := range r.updates {
+		r.updates[i].awayFromHome = u.assigns() && cs.isAwayFromHome(r, u.task, u.placement.Node.GetId())
+	}
 	for _, m := range slices.Concat(r.volumeMoves, r.ongoingMoves) {
 		cs.nodes.Undo(m.group.requirements, m.placement)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -95,6 +96,11 @@ func (s *Scheduler) assign(tx *store.Tx, t *swarmv1.Task, u *statusUpdate) bool 
 		}
 	}
 	t.NodeId, t.AssignedGenericResources = nodeID, u.placement.Generic
+	if u.awayFromHome {
+		notes := extension.NotesOf(t)
+		notes.AwayFromHome = true
+		extension.SetNotes(t, notes)
+	}
 	if !s.attach(tx, t, g) {
 		return false
 	}

@@ -38,12 +38,22 @@ func AdoptAll(tx *store.Tx, s *swarmv1.Service) error {
 
 // Adopt gives the anonymous volumes in the status of t to its replica, with their home on its node. s and t must be
 // copies, which the caller stores.
+//
+// An empty name stands for a volume that the node has not created; see TaskNotes.AwayFromHome. The replica gets that
+// volume without a home, and t is Displaced.
 func Adopt(tx *store.Tx, s *swarmv1.Service, t *swarmv1.Task) error {
 	reported, replica := t.GetStatus().GetContainer().GetAnonymousVolumes(), swarmv1.TaskPlace(t)
 	for _, target := range slices.Sorted(maps.Keys(reported)) {
 		notes, name := extension.NotesOf(t), reported[target]
 		noted, isNoted := notes.Anonymous.Of(target)
 		_, isTaken := localvolume.AnonymousOf(s, replica).Of(target)
+		if name == "" && notes.AwayFromHome {
+			name = localvolume.AnonymousName(t, target)
+			if !isTaken && tasks.Active(t) && mayAdopt(tx.View, s, t, target, name) {
+				setAnonymous(s, replica, target, name)
+			}
+			continue
+		}
 		if isNoted && (isTaken || noted != name) {
 			continue
 		}
@@ -68,18 +78,34 @@ func Adopt(tx *store.Tx, s *swarmv1.Service, t *swarmv1.Task) error {
 		extension.SetNotes(t, notes)
 		// The data of a task that has run ranks before the empty volume of its prepared successor.
 		if !isTaken || (HasStarted(t) && localvolume.IsEngineName(name) && !isSuperseded(tx.View, t)) {
-			isReplaced := func(v *swarmv1.AnonymousVolume) bool { return v.Replica == replica && v.Target == target }
-			s.AnonymousVolumes = slices.DeleteFunc(slices.Clone(s.GetAnonymousVolumes()), isReplaced)
-			s.AnonymousVolumes = append(s.AnonymousVolumes,
-				&swarmv1.AnonymousVolume{Replica: replica, Target: target, Name: name})
+			setAnonymous(s, replica, target, name)
 		}
 	}
 	return nil
 }
 
+func setAnonymous(s *swarmv1.Service, replica, target, name string) {
+	isReplaced := func(v *swarmv1.AnonymousVolume) bool { return v.Replica == replica && v.Target == target }
+	s.AnonymousVolumes = slices.DeleteFunc(slices.Clone(s.GetAnonymousVolumes()), isReplaced)
+	s.AnonymousVolumes = append(s.AnonymousVolumes, &swarmv1.AnonymousVolume{Replica: replica, Target: target, Name: name})
+}
+
+// lacksAnonymous reports whether the node of a task has declined to create a volume that the task's replica has now.
+func lacksAnonymous(v *store.View, t *swarmv1.Task) bool {
+	for target, name := range t.GetStatus().GetContainer().GetAnonymousVolumes() {
+		_, found := localvolume.AnonymousOf(v.Services.Get(t.GetServiceId()), swarmv1.TaskPlace(t)).Of(target)
+		if found && name == "" {
+			return true
+		}
+	}
+	return false
+}
+
 // mayAdopt reports whether a node's report is within the limits, and cannot be about the volume of another replica.
 func mayAdopt(v *store.View, s *swarmv1.Service, t *swarmv1.Task, target, name string) bool {
 	noted := maps.Collect(extension.NotesOf(t).Anonymous.All)
+	maps.Insert(noted, localvolume.AnonymousOf(s, swarmv1.TaskPlace(t)).All)
+	delete(noted, target)
 	hasRoom := len(noted) < maxPerTask && len(s.GetAnonymousVolumes()) < maxPerService
 	isValid := len(target) <= maxTarget && target == path.Clean("/"+target)
 	isOwn := name == localvolume.AnonymousName(t, target) || (localvolume.IsEngineName(name) && Get(v, name) == nil)

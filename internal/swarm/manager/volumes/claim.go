@@ -78,6 +78,9 @@ func leftNode(v *store.View, t *swarmv1.Task, directory string) string {
 // Displaced reports whether a task must stop because a volume that it mounts is being moved, or because its node is no
 // longer the home to which it was bound. Readers stop on any node during a move, so that they follow the data.
 func Displaced(v *store.View, t *swarmv1.Task) bool {
+	if tasks.Occupies(t) && lacksAnonymous(v, t) {
+		return true
+	}
 	if !tasks.Occupies(t) || !localvolume.MayHaveMounts(t) {
 		return false
 	}

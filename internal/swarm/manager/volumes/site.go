@@ -113,6 +113,13 @@ func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Serv
 			site.require(v, r, r.Node)
 		}
 	}
+	// The task that has reported the new volumes may hold room at their home. It ends at once, having no container.
+	holdsRoom := func(other *swarmv1.Task) bool {
+		return tasks.Occupies(other) && lacksAnonymous(v, other) && !tasks.NodeDown(v.Nodes.Get(other.GetNodeId()))
+	}
+	if site.NewStackData != "" && slices.ContainsFunc(slices.Collect(v.Tasks.BySlot(t.GetServiceId(), t.GetSlot())), holdsRoom) {
+		site.Unknown = true
+	}
 	if site.Node == "" && len(homeless) > 0 {
 		linked := Link(v, skeplabel.LinkedOf(service.GetSpec().GetAnnotations()), homeless...)
 		site.Node, site.Suitable = linked.Home, linked.Suitable

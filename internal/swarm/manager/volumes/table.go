@@ -87,7 +87,7 @@ func Delete(tx *store.Tx, name string) error {
 func MayAffect(e store.Event) bool {
 	switch o := e.Object.(type) {
 	case *swarmv1.Task:
-		return localvolume.MayHaveMounts(o)
+		return localvolume.MayHaveMounts(o) || len(o.GetStatus().GetContainer().GetAnonymousVolumes()) > 0
 	case *swarmv1.Resource:
 		return localvolume.IsRecord(o) || o.GetKind() == localvolume.StandbyKind
 	case *swarmv1.Service, *swarmv1.Node:

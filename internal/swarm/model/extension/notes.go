@@ -55,6 +55,9 @@ type TaskNotes struct {
 	Homes Tokens
 	// Anonymous maps targets to the names of the anonymous volumes that outlive the task.
 	Anonymous Tokens
+	// AwayFromHome is set if new anonymous volumes of the task belong on another node. The task's node then reports
+	// their targets with empty names instead of creating them, and the leader replaces the task.
+	AwayFromHome bool
 	// LeftNode is the hostname of the node on which the task's slot ran before, if the task is on another machine and
 	// writes to the same bind mounts.
 	LeftNode string
@@ -109,6 +112,7 @@ const (
 	indexAnonymous    = "skep.anonymous"
 	indexDrainedNode  = "skep.drained"
 	indexLeftNode     = "skep.left"
+	indexAwayFromHome = "skep.away"
 )
 
 // NotesOf returns the notes of a task.
@@ -172,6 +176,8 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 		n.Anonymous = Tokens(e.GetVal())
 	case indexDrainedNode:
 		n.DrainedNode = e.GetVal()
+	case indexAwayFromHome:
+		n.AwayFromHome = true
 	case indexLeftNode:
 		n.LeftNode = e.GetVal()
 	default:
@@ -217,6 +223,7 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 	add(n.Homes != "", indexHomes, string(n.Homes))
 	add(n.Anonymous != "", indexAnonymous, string(n.Anonymous))
 	add(n.DrainedNode != "", indexDrainedNode, n.DrainedNode)
+	add(n.AwayFromHome, indexAwayFromHome, "yes")
 	add(n.LeftNode != "", indexLeftNode, n.LeftNode)
 	old := t.GetAnnotations()
 	t.Annotations = &swarmv1.Annotations{Name: old.GetName(), Labels: old.GetLabels(), Indices: entries}

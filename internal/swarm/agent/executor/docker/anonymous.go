@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -33,12 +34,18 @@ func (e *Executor) nameAnonymous(
 			}
 		}
 	}
-	names := extension.NotesOf(t).Anonymous
+	names, unnamed := extension.NotesOf(t).Anonymous, map[string]string{}
 	for i, m := range mounts {
 		if target := path.Clean(m.Target); m.Source == "" && !localvolume.IsCovered(t.GetSpec(), target) {
 			name, _ := names.Of(target)
 			mounts[i].Source = cmp.Or(name, localvolume.AnonymousName(t, target))
+			if name == "" {
+				unnamed[target] = ""
+			}
 		}
+	}
+	if len(unnamed) > 0 && extension.NotesOf(t).AwayFromHome {
+		return nil, &executor.NewVolumesError{Volumes: unnamed}
 	}
 	// A volume that is no longer declared still has its home here, and would count as vanished after a give-up.
 	for target, name := range names.All {

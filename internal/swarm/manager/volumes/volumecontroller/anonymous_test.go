@@ -3,8 +3,10 @@ package volumecontroller_test
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -19,16 +21,86 @@ import (
 func (s *swarm) report(t *swarmv1.Task, target, name string) string {
 	name = cmp.Or(name, localvolume.AnonymousName(t, target))
 	s.fill(t.GetNodeId(), name, "rows")
+	s.adopt(t, t.GetStatus().GetState(), target, name)
+	return name
+}
+
+// adopt stores a status with an anonymous volume, as the dispatcher does.
+func (s *swarm) adopt(t *swarmv1.Task, state swarmv1.TaskState, target, name string) {
 	s.do(func(tx *store.Tx) error {
 		service, t := store.Copy(tx.Services.Get(t.GetServiceId())), store.Copy(tx.Tasks.Get(t.GetId()))
 		container := &swarmv1.ContainerStatus{
 			ContainerId: t.GetStatus().GetContainer().GetContainerId(), AnonymousVolumes: map[string]string{target: name},
 		}
 		t.Status = swarmv1.Shallow(t.GetStatus())
+		t.Status.State = max(t.Status.State, state)
 		t.Status.RuntimeStatus = &swarmv1.TaskStatus_Container{Container: container}
 		return cmp.Or(volumes.Adopt(tx, service, t), tx.Update(service), tx.Update(t))
 	})
-	return name
+}
+
+// declaring gives a service an image that declares the volume /anon.
+func declaring(spec *swarmv1.ServiceSpec) { spec.Task.GetContainer().Image = "declares" }
+
+func needsDeclared(t *swarmv1.Task) bool {
+	return t.GetSpec().GetContainer().GetImage() == "declares" && extension.NotesOf(t).Anonymous == ""
+}
+
+func (s *swarm) prepareDeclared(t *swarmv1.Task) {
+	if extension.NotesOf(t).AwayFromHome {
+		s.adopt(t, swarmv1.TaskState_PREPARING, "/anon", "")
+	} else {
+		s.report(t, "/anon", "")
+	}
+}
+
+// composed makes a service a part of a stack of skep deploy. Its tasks are never restarted.
+func composed(spec *swarmv1.ServiceSpec) {
+	spec.Annotations.Labels = map[string]string{swarmv1.LabelStack: "shop", skeplabel.Compose: "true"}
+	spec.Task.Restart = &swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_NONE}
+}
+
+func TestAnonymous_ofImagesGetOneHomeEvenIfTheyStartFirst(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.stuck = true // the first task of proxy keeps its port for a while
+		s.deploy("proxy", composed, declaring, func(spec *swarmv1.ServiceSpec) {
+			port := &swarmv1.PortConfig{PublishedPort: 80, PublishMode: swarmv1.PortConfig_HOST}
+			spec.Endpoint = &swarmv1.EndpointSpec{Ports: []*swarmv1.PortConfig{port}}
+		})
+		s.deploy("cache", composed, declaring)
+		s.deploy("queue", composed, declaring)
+		s.pass(settleTime / 4)
+		s.stuck = false
+		home := s.nodesOf("cache")[0]
+		s.deploy("db", composed, mounting("data"))
+		for _, service := range []string{"proxy", "queue", "db"} {
+			s.wantRunning(service, home)
+		}
+		s.deploy("near", composed, declaring, constrained("node.id=="+home))
+		s.wantRunning("near", home)
+		if all := slices.Collect(s.store.View().Tasks.ByService("near")); len(all) != 1 {
+			t.Errorf("a service that began at the home has had %d tasks", len(all))
+		}
+	})
+}
+
+func TestAnonymous_ofALaterImageGoesToTheHomeOfTheStack(t *testing.T) {
+	for _, order := range []swarmv1.UpdateConfig_UpdateOrder{swarmv1.UpdateConfig_STOP_FIRST, swarmv1.UpdateConfig_START_FIRST} {
+		inSwarm(t, func(s *swarm) {
+			s.deploy("db", composed, mounting("data"))
+			home := s.nodesOf("db")[0]
+			s.deploy("cache", composed)
+			if s.nodesOf("cache")[0] == home {
+				t.Fatal("a service without data has not spread")
+			}
+			s.deploy("cache", composed, declaring, func(spec *swarmv1.ServiceSpec) { spec.Update = &swarmv1.UpdateConfig{Order: order} })
+			s.wantRunning("cache", home)
+			s.pass(time.Minute)
+			if got := s.store.View().Services.Get("cache").GetUpdateStatus(); got.GetState() != swarmv1.UpdateStatus_COMPLETED {
+				t.Errorf("%v: the update is %v", order, got)
+			}
+		})
+	}
 }
 
 // anonymous deploys a service, and returns the volumes that its replicas have in /anon.

@@ -218,6 +218,11 @@ func (s *swarm) advance(view *store.View, t *swarmv1.Task) {
 	switch {
 	case !tasks.Kept(t) && !s.stuck:
 		status.State = swarmv1.TaskState_SHUTDOWN
+	case needsDeclared(t) && t.GetStatus().GetState() < swarmv1.TaskState_PREPARING:
+		s.prepareDeclared(t)
+		return
+	case needsDeclared(t):
+		return
 	case !tasks.Running(t) && s.refuses(t):
 		status.State = swarmv1.TaskState_REJECTED
 	case t.GetDesiredState() == swarmv1.TaskState_READY && !tasks.Prepared(t):
