@@ -19,10 +19,11 @@ import (
 )
 
 // NewRollback is like New, for the services of an earlier deploy. It only creates and updates services. So it removes
-// nothing, runs no job, and leaves all data as it is.
+// nothing, runs no job, and leaves all data as it is. The managers have adapted the release to the present place and
+// protection of the data; see history.Present.
 func NewRollback(name string, release *history.Release, have *State) (*Plan, error) {
 	p := newPlanner(&stack.Stack{Name: name}, have)
-	p.Restores = release.Number
+	p.Restores, p.Notes = release.Number, append(p.Notes, release.Notes...)
 	release = withoutJobs(*release)
 	for _, s := range release.Services {
 		p.want.Services = append(p.want.Services, &stack.Service{Spec: clone(s.Spec), After: s.After})

@@ -51,7 +51,7 @@ func (m *Manager) services() *services {
 			Predecessor: m.raft.predecessor,
 		}),
 		control: control.New(control.Config{
-			Store: m.store, Raft: &m.raft, NewToken: ca.NewToken, RunOptions: m.cfg.RunOptions, Logger: m.log,
+			Store: m.store, Raft: &m.raft, NewToken: ca.NewToken, RunOptions: m.cfg.RunOptions, Volumes: m.cfg.Volumes, Logger: m.log,
 			NextRoot: func(ctx context.Context, c *swarmv1.Cluster, spec *swarmv1.ClusterSpec) (*swarmv1.RootCA, error) {
 				return issuer.NextRoot(ctx, c, spec, m.cfg.Identity)
 			},

@@ -1,6 +1,7 @@
 package swarmapi
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // capture copies services into a record, as the leader has them. order is history.End.Services.
@@ -88,9 +90,16 @@ func (h *stackHistory) release(w http.ResponseWriter, _ *http.Request) error {
 	if err != nil {
 		return err
 	}
+	present, err := h.present(services)
+	if err != nil {
+		return err
+	}
 	release := history.Release{Number: record.Number, Versions: record.Versions}
 	for _, s := range record.Services {
-		spec := convert.Service(&swarmv1.Service{Spec: s.Spec.ServiceSpec}).Spec
+		present.Service = services[s.Spec.GetAnnotations().GetName()]
+		restored := present.Restore(s.Spec.ServiceSpec)
+		release.Notes = append(release.Notes, history.Notes(s.Spec.ServiceSpec, restored)...)
+		spec := convert.Service(&swarmv1.Service{Spec: restored}).Spec
 		for i, a := range spec.TaskTemplate.Networks {
 			spec.TaskTemplate.Networks[i].Target = record.Networks[a.Target]
 		}
@@ -98,6 +107,25 @@ func (h *stackHistory) release(w http.ResponseWriter, _ *http.Request) error {
 		release.Services = append(release.Services, history.Service{Spec: spec, After: s.After, Image: image})
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, release)
+}
+
+// present returns the stack's services in the order of their names, and the homes of all data.
+func (h *stackHistory) present(services map[string]*swarmv1.Service) (p history.Present, _ error) {
+	for _, name := range slices.Sorted(maps.Keys(services)) {
+		p.Stack = append(p.Stack, services[name])
+	}
+	nodes, nodesErr := h.control.ListNodes(h.ctx, &swarmv1.ListNodesRequest{})
+	filters := &swarmv1.ListResourcesRequest_Filters{NamePrefixes: []string{localvolume.ResourceName("")}}
+	records, err := h.control.ListResources(h.ctx, &swarmv1.ListResourcesRequest{Filters: filters})
+	homes := map[string]*swarmv1.Node{}
+	for _, resource := range records.GetResources() {
+		r := cmp.Or(localvolume.Decode(resource), &localvolume.Record{})
+		if i := slices.IndexFunc(nodes.GetNodes(), func(n *swarmv1.Node) bool { return n.GetId() == r.Node.ID }); i >= 0 {
+			homes[r.Name] = nodes.GetNodes()[i]
+		}
+	}
+	p.Home = func(name string) *swarmv1.Node { return homes[name] }
+	return p, cmp.Or(nodesErr, err)
 }
 
 // imageState compares the image of a recorded container with that of the current one, which may be nil.

@@ -176,6 +176,9 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 	warnings = append(warnings, c.portWarnings(service, answer.GetService())...)
 	warnings = append(warnings, c.networkWarnings(answer.GetService().GetSpec())...)
 	warnings = append(warnings, preferenceWarnings(answer.GetService().GetSpec())...)
+	if request.GetRollback() == swarmv1.UpdateServiceRequest_PREVIOUS {
+		warnings = append(warnings, history.Notes(next, answer.GetService().GetSpec())...)
+	}
 	if hasLostRollback(service, answer.GetService()) {
 		warnings = append(warnings, "this update is paused instead of rolled back if it fails: "+
 			"the managers forbid options that the label "+skeplabel.Run+" had before (--allow-run-options)")

@@ -8,6 +8,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/runoptions"
 )
 
@@ -24,6 +25,7 @@ type Server struct {
 	nextRoot func(context.Context, *swarmv1.Cluster, *swarmv1.ClusterSpec) (*swarmv1.RootCA, error)
 	newToken func(rootBundle []byte) string
 	options  runoptions.Policy
+	volumes  localvolume.Settings
 	patience time.Duration
 	log      *slog.Logger
 }
@@ -43,6 +45,7 @@ type Config struct {
 
 	// RunOptions says which options of docker run services may have. The zero value allows all.
 	RunOptions runoptions.Policy
+	Volumes    localvolume.Settings
 
 	// Patience is how long a read or write waits for a majority of the managers. Zero means 10 s,
 	// which is long enough for an election.
@@ -69,6 +72,7 @@ func New(cfg Config) *Server {
 		nextRoot: cfg.NextRoot,
 		newToken: cfg.NewToken,
 		options:  cfg.RunOptions,
+		volumes:  cfg.Volumes,
 		patience: cfg.Patience,
 		log:      cfg.Logger,
 	}

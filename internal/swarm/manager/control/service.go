@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -94,7 +95,10 @@ func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRe
 	if needsNoAllocation(service) {
 		service.Endpoint = &swarmv1.Endpoint{Spec: service.GetSpec().GetEndpoint()}
 	}
-	err := s.update(ctx, func(tx *store.Tx) error {
+	err := s.update(ctx, func(tx *store.Tx) (err error) {
+		if service.Spec, err = volumes.Unpin(tx, s.volumes, service.GetSpec()); err != nil {
+			return err
+		}
 		if err := resolveNetworks(tx.View, service.GetSpec()); err != nil {
 			return err
 		}

@@ -43,7 +43,7 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		service = store.Copy(old)
 		switch req.GetRollback() {
 		case swarmv1.UpdateServiceRequest_NONE:
-			err = replaceSpec(tx.View, service, req.GetSpec())
+			err = s.replaceSpec(tx, service, req.GetSpec())
 		case swarmv1.UpdateServiceRequest_PREVIOUS:
 			err = rollBack(tx.View, service)
 		default:
@@ -134,17 +134,20 @@ func runsAgain(view *store.View, job *swarmv1.Service, spec *swarmv1.ServiceSpec
 // replaceSpec replaces the spec of a service. If the new spec has the same effect, for example
 // because a stack is deployed again, the previous spec and the status of an update in progress are
 // kept; but a paused update is resumed. For changes that replace no tasks, see leavesUpdateAlone.
-func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.ServiceSpec) error {
+func (s *Server) replaceSpec(tx *store.Tx, service *swarmv1.Service, spec *swarmv1.ServiceSpec) error {
 	if err := validate.ServiceUpdate(service.GetSpec(), spec); err != nil {
 		return err
 	}
 	if err := validate.ClusterMounts(service.GetSpec(), spec); err != nil {
 		return err
 	}
-	spec = copySpec(spec)
-	if err := resolveNetworks(view, spec); err != nil {
+	// A pin is never stored. Its client would take the later removal for the change of another client, and fail.
+	spec, err := volumes.Unpin(tx, s.volumes, copySpec(spec))
+	view := tx.View
+	if err := cmp.Or(err, resolveNetworks(view, spec)); err != nil {
 		return err
 	}
+	keepDataPaths(spec.GetAnnotations().GetLabels(), service.GetSpec().GetAnnotations().GetLabels())
 	requested := spec.GetReplicated().GetReplicas()
 	spec = skeplabel.KeepReplicas(spec, service.GetSpec())
 	keepResolvedImage(spec, service.GetSpec())
@@ -176,6 +179,14 @@ func replaceSpec(view *store.View, service *swarmv1.Service, spec *swarmv1.Servi
 	return nil
 }
 
+// keepDataPaths keeps the data paths of a service that skep deploy 0.3.0 updates. Only that client writes LinkedLabel.
+// It knows no data paths, and does not pin the reader of a nested directory again.
+func keepDataPaths(labels, old map[string]string) {
+	if name := string(skeplabel.DataPaths); labels[skeplabel.LinkedLabel] != "" && old[name] != "" {
+		labels[name] = cmp.Or(labels[name], old[name])
+	}
+}
+
 // keepResolvedImage gives a spec the old one's record about its image, if the client has not resolved the name
 // and the tasks go on running. Managers of older releases never resolve it.
 func keepResolvedImage(spec, old *swarmv1.ServiceSpec) {
@@ -186,8 +197,7 @@ func keepResolvedImage(spec, old *swarmv1.ServiceSpec) {
 	}
 }
 
-// rollBack swaps the current and the previous spec. Each keeps its version, so that tasks that the
-// update has not reached yet are up to date again.
+// rollBack swaps the current and the previous spec, apart from what volumes.RolledBack keeps.
 func rollBack(view *store.View, service *swarmv1.Service) error {
 	if service.GetPreviousSpec() == nil {
 		return unmet("service %s does not have a previous spec", service.GetId())
@@ -195,9 +205,9 @@ func rollBack(view *store.View, service *swarmv1.Service) error {
 	if err := checkPreviousNetworks(view, service); err != nil {
 		return err
 	}
-	spec := service.GetSpec()
-	service.Spec, service.PreviousSpec = skeplabel.KeepReplicas(service.GetPreviousSpec(), spec), spec
-	service.SpecVersion, service.PreviousSpecVersion = service.GetPreviousSpecVersion(), service.GetSpecVersion()
+	spec, version := volumes.RolledBack(view, service)
+	service.Spec, service.PreviousSpec = spec, service.GetSpec()
+	service.SpecVersion, service.PreviousSpecVersion = version, service.GetSpecVersion()
 	service.UpdateStatus = &swarmv1.UpdateStatus{
 		State: swarmv1.UpdateStatus_ROLLBACK_STARTED, StartedAt: timestamppb.Now(), Message: "manually requested rollback",
 	}

@@ -62,6 +62,8 @@ type specKey struct {
 	service string
 	version uint64
 	spec    string // the encoded spec; set only for tasks without a spec version
+	// constraints is their number. The leader drops a pin without a new version; see volumes.Unpinned.
+	constraints int
 }
 
 // groupKey identifies tasks that are interchangeable for scheduling.
@@ -336,6 +338,7 @@ func (g *group) first() *swarmv1.Task {
 
 func specKeyOf(t *swarmv1.Task) specKey {
 	key := specKey{service: t.GetServiceId(), version: t.GetSpecVersion().GetIndex()}
+	key.constraints = len(t.GetSpec().GetPlacement().GetConstraints())
 	if t.GetSpecVersion() == nil {
 		spec, _ := t.GetSpec().MarshalVT()
 		endpoint, _ := t.GetEndpoint().GetSpec().MarshalVT()

@@ -11,5 +11,7 @@
 //	standby.go   the records of standbys, and failovers
 //	protection.go  which standbys there should be
 //	commands.go  the other commands of users
+//	rollback.go  what a rollback of a service leaves as it is
+//	pin.go       records in place of the constraints of release 0.3.0
 //	machine.go   nodes on one host, during a takeover
 package volumes

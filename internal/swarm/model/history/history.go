@@ -103,6 +103,8 @@ type End struct {
 type Release struct {
 	Number   int
 	Services []Service
+	// Notes say what does not go back.
+	Notes []string `json:",omitempty"`
 	// Versions has the version that each secret and config had, by ID.
 	Versions map[string]uint64 `json:",omitempty"`
 }

@@ -29,6 +29,8 @@ type Input struct {
 	Confirmed func(*swarmv1.Task) bool
 	// RollbackObstacle says why a service can no longer have its previous spec, or returns "".
 	RollbackObstacle func(*swarmv1.Service) string
+	// RolledBack returns the spec and the version that a service has after a rollback.
+	RolledBack func(*swarmv1.Service) (*swarmv1.ServiceSpec, *swarmv1.Version)
 	// HeldBack is set while the start order keeps the service's new version from starting, if its previous
 	// version has run.
 	HeldBack bool

@@ -9,7 +9,6 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -61,7 +60,7 @@ func (p *planner) failUpdate(culprit *swarmv1.Task) {
 	default:
 		p.begin(swarmv1.UpdateStatus_ROLLBACK_STARTED, swarmv1.UpdateStatus_NEW_SPEC, "update rolled back"+because)
 		s := p.plan.Service
-		s.Spec, s.SpecVersion = skeplabel.KeepReplicas(s.GetPreviousSpec(), s.GetSpec()), s.GetPreviousSpecVersion()
+		s.Spec, s.SpecVersion = p.RolledBack(p.Service)
 		s.PreviousSpec, s.PreviousSpecVersion = nil, nil
 	}
 }

@@ -15,6 +15,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -125,6 +126,9 @@ func (w *swarm) input() Input {
 	return Input{
 		Now: w.now, Cluster: w.cluster, Service: w.service, Tasks: w.tasks, Nodes: w, Runs: w.ran,
 		HeldBack: w.heldBack, RollbackObstacle: func(*swarmv1.Service) string { return w.obstacle },
+		RolledBack: func(s *swarmv1.Service) (*swarmv1.ServiceSpec, *swarmv1.Version) {
+			return skeplabel.KeepReplicas(s.GetPreviousSpec(), s.GetSpec()), s.GetPreviousSpecVersion()
+		},
 	}
 }
 

@@ -38,6 +38,8 @@ type Controller struct {
 	log *slog.Logger
 	// copySlots limits the moves that are in progress at a time. The others stay in the phase Checking.
 	copySlots chan struct{}
+	// hasReadHistories is set while the histories of stacks have no pin that could be dropped.
+	hasReadHistories bool
 }
 
 const (
@@ -70,6 +72,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	moves := &runningMoves{goroutines: &goroutines, cancel: map[string]context.CancelFunc{}}
 	checks := map[string]check{}
 	for {
+		c.dropPins(ctx)
 		var enginesChanged <-chan struct{}
 		var inventories map[string]localvolume.Inventory
 		if c.cfg.Engines != nil {
