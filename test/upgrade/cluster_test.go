@@ -171,6 +171,9 @@ func (c *testCluster) containers(t *testing.T) map[string]container {
 			if err := labtest.Get(m.Host(), "/containers/"+l.ID+"/json", &found); err != nil {
 				continue // it has just been removed
 			}
+			if found.State.Status == "paused" { // for the renewal of a standby
+				found.State.Status = "running"
+			}
 			all[l.ID] = container{m.Name, found.Name, found.State.StartedAt, found.State.Status}
 		}
 	}

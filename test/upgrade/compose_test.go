@@ -127,7 +127,8 @@ func TestUpgrade_anUnchangedFileRestartsNothingAndBothClientsWork(t *testing.T) 
 	}
 	s.deployText(t, s.released, "shop", everydayStack)
 	s.docker(t, s.nodes[0].host, "service", "scale", "shop_worker=2")
-	before := s.waitForContainers(t, 5)
+	s.createProject(t)
+	before := s.waitForContainers(t, 9)
 	redeploy := func(when string) {
 		t.Helper()
 		s.deployText(t, s.new, "shop", everydayStack)
@@ -142,8 +143,11 @@ func TestUpgrade_anUnchangedFileRestartsNothingAndBothClientsWork(t *testing.T) 
 			_, err := s.tryDocker(n.host, "exec", "shop_db.1", "tiny", "echo")
 			return err
 		})
+		s.waitForStandbys(t, 1)
 	}
+	s.checkUpgradedProject(t)
 	redeploy("after the upgrade")
+	s.docker(t, s.nodes[0].host, "stack", "rm", "site")
 	s.removeStack(t, "shop")
 	t.Run("the released client with new managers", func(t *testing.T) { s.testClient(t, s.released) })
 }
