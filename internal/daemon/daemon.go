@@ -249,7 +249,7 @@ func assemble(
 		Images: d.engines, PreferLocalImages: cfg.PreferLocalImages, UserEngines: d.engines,
 		CheckStart: d.executor.CheckStart, Managers: d.node,
 		Routers: []dockerapi.Router{
-			volumefiles.Router{Node: d.node, Engines: d.engines},
+			volumefiles.Router{Node: d.node, Engines: d.engines, Scheduler: scheduler.New(previews)},
 			runapi.Router{Node: d.node},
 			drainapi.Router{Node: d.node, Engines: d.engines.Volumes(), Settings: cfg.Node.Volumes, Scheduler: scheduler.New(previews)},
 		},

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/skep/skep/internal/deploy/plan"
@@ -47,7 +48,10 @@ func (d *Deployment) findProject(ctx context.Context, s *plan.State) error {
 	}
 	dir := d.project.WorkingDir
 	s.Tracked, s.GitError = projectpath.Tracked(ctx, dir)
-	answers, err := d.askNodes(ctx, s, dir)
+	if !s.User.IsAdmin() || !path.IsAbs(dir) { // only admins mount the paths of nodes, and no node runs Windows
+		return nil
+	}
+	answers, err := d.api.FindPaths(ctx, append(d.writtenPaths(), dir))
 	// A value that is not available matches no node.
 	hostname, _ := os.Hostname()
 	home, _ := os.UserHomeDir()
@@ -65,39 +69,38 @@ func (d *Deployment) findProject(ctx context.Context, s *plan.State) error {
 		}
 		s.Here = root
 	}
+	s.MovedFrom = map[string]string{}
+	for source, all := range answers {
+		for _, f := range all {
+			if f.Node.Hostname == s.Here.Node && f.MovedFrom != "" {
+				s.MovedFrom[source] = f.MovedFrom
+			}
+		}
+	}
 	return err
 }
 
-// readPaths looks on the nodes for the paths that the stack mounts, and for those that it copies from here.
-func (d *Deployment) readPaths(ctx context.Context, s *plan.State) (err error) {
-	var paths []string
-	for _, service := range d.stack.Services {
-		for _, b := range service.Binds {
-			paths = append(paths, b.Source)
+// writtenPaths returns the sources of the writable bind mounts in the files, as paths of this machine.
+func (d *Deployment) writtenPaths() (paths []string) {
+	for _, service := range d.project.Services {
+		for _, v := range service.Volumes {
+			if v.Type == types.VolumeTypeBind && !v.ReadOnly {
+				paths = append(paths, path.Clean(v.Source))
+			}
 		}
 	}
-	for _, v := range d.stack.Volumes {
-		if v.Upload != nil && v.Upload.IsNew {
-			paths = append(paths, v.Upload.Source)
-		}
+	return paths
+}
+
+// readHomes asks the managers where the stack's data will be. The plan refuses a user that may not deploy the stack.
+func (d *Deployment) readHomes(ctx context.Context, s *plan.State) (err error) {
+	if s.ChoosesHomes() && (s.User.IsAdmin() || slices.Contains(s.User.Stacks, d.stack.Name)) {
+		s.Homes, err = d.api.PlanHomes(ctx, d.stack.Name, plan.HomesRequest(d.stack, s))
 	}
-	s.Paths, err = d.askNodes(ctx, s, paths...)
 	return err
 }
 
-// askNodes returns nothing for users that may not mount the paths of nodes.
-func (d *Deployment) askNodes(
-	ctx context.Context, s *plan.State, paths ...string,
-) (answers map[string][]volumestatus.Found, err error) {
-	paths = slices.DeleteFunc(paths, func(p string) bool { return !path.IsAbs(p) }) // those of Windows
-	if !s.LikeCompose || !s.User.IsAdmin() || len(paths) == 0 {
-		return nil, nil
-	}
-	slices.Sort(paths)
-	return d.api.FindPaths(ctx, slices.Compact(paths))
-}
-
-// provideData sends the project's files to their volumes, and records the homes that the plan has chosen for directories.
+// provideData sends the project's files to their volumes, and records the homes of paths that have none yet.
 func (d *Deployment) provideData(ctx context.Context) error {
 	// A path gets its volume before the directory around it does. After an interruption, it would else count as a part of
 	// that directory.
@@ -110,6 +113,8 @@ func (d *Deployment) provideData(ctx context.Context) error {
 		case v.Down && v.ChosenID == "" && !slices.ContainsFunc(d.Plan.Services, isChanged): // it has the files already
 		case v.Upload != nil && v.Upload.IsNeeded:
 			err = d.upload(ctx, v)
+		case v.ChosenID != "" && v.Planned != "":
+			err = d.api.ReserveHome(ctx, v.Name, v.ChosenID)
 		case v.ChosenID != "":
 			_, err = d.api.UseVolume(ctx, v.Name, v.ChosenID, d.stack.Name)
 		}

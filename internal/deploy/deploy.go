@@ -87,7 +87,10 @@ func Prepare(ctx context.Context, cfg Config, project *composefile.Project) (*De
 	if d.stack, err = stack.New(project, d.state.Target); err != nil {
 		return nil, err
 	}
-	if err := d.read(ctx, d.readTasks, d.readNetworks, d.readContents, d.readImages, d.readPaths); err != nil {
+	if err := d.read(ctx, d.readTasks, d.readNetworks, d.readContents, d.readImages); err != nil {
+		return nil, err
+	}
+	if err := d.read(ctx, d.readHomes); err != nil {
 		return nil, err
 	}
 	if d.Plan, err = plan.New(d.stack, d.state, cfg.Prune); err != nil {

@@ -9,12 +9,11 @@
 package skepv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -319,9 +318,11 @@ func (*CancelMoveResponse) Descriptor() ([]byte, []int) {
 }
 
 type UseVolumeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
-	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Volume string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	Node   string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// Set for a directory that has no home, and that its first task will create on the node.
+	Reserve       bool `protobuf:"varint,10,opt,name=reserve,proto3" json:"reserve,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -368,6 +369,13 @@ func (x *UseVolumeRequest) GetNode() string {
 		return x.Node
 	}
 	return ""
+}
+
+func (x *UseVolumeRequest) GetReserve() bool {
+	if x != nil {
+		return x.Reserve
+	}
+	return false
 }
 
 type UseVolumeResponse struct {
@@ -843,10 +851,12 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"\avolumes\x18\x02 \x03(\tR\avolumes\"+\n" +
 	"\x11CancelMoveRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\"\x14\n" +
-	"\x12CancelMoveResponse\">\n" +
+	"\x12CancelMoveResponse\"X\n" +
 	"\x10UseVolumeRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\tR\x04node\"/\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
+	"\areserve\x18\n" +
+	" \x01(\bR\areserve\"/\n" +
 	"\x11UseVolumeResponse\x12\x1a\n" +
 	"\bverified\x18\x01 \x01(\bR\bverified\"-\n" +
 	"\x13GiveUpVolumeRequest\x12\x16\n" +

@@ -61,7 +61,7 @@ func (m *machines) withData(paths ...string) *machines {
 }
 
 func (m *machines) record(name, node, owner string) {
-	m.Volumes[name] = plan.Volume{Nodes: []string{node}, State: localvolume.Placed}
+	m.Volumes[name] = plan.Volume{Name: name, Nodes: []string{node}, State: localvolume.Placed}
 	m.Data = append(slices.DeleteFunc(m.Data, func(v volumestatus.Volume) bool { return v.Name == name }), volumestatus.Volume{
 		Name: name, State: localvolume.Placed, Owner: owner,
 		Current: &volumestatus.Copy{Node: volumestatus.Node{ID: node, Hostname: node}},
@@ -81,21 +81,11 @@ func (m *machines) text(file string) string {
 	if err != nil {
 		return "refused: " + err.Error()
 	}
-	m.Paths = map[string][]volumestatus.Found{}
-	for _, s := range want.Services {
-		for _, b := range s.Binds {
-			m.Paths[b.Source] = nil
-			for _, n := range m.NodeList {
-				f := m.found[n.ID+b.Source]
-				f.Node = volumestatus.Node{ID: n.ID, Hostname: n.ID}
-				m.Paths[b.Source] = append(m.Paths[b.Source], f)
-			}
-		}
-	}
+	m.askManagers(want)
 	if m.last, err = plan.New(want, &m.State, false); err != nil {
 		return "refused: " + err.Error()
 	}
-	text := m.last.String()
+	text, lists := m.last.String(), ""
 	for _, s := range m.last.Services {
 		text += "\n" + s.Name + " has"
 		for _, mount := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
@@ -108,8 +98,13 @@ func (m *machines) text(file string) string {
 			}
 		}
 		text += fmt.Sprint(" ", s.Spec.TaskTemplate.Placement.Constraints)
+		for _, list := range []skeplabel.PathList{skeplabel.DataPaths, skeplabel.MachinePaths} {
+			if paths := list.In(s.Spec.Labels); paths != nil {
+				lists += fmt.Sprintln("", s.Name, "lists", strings.TrimPrefix(string(list), "skep-deploy."), paths)
+			}
+		}
 	}
-	return text
+	return text + lists
 }
 
 // want checks that the result of text has some phrases, and lacks those that begin with "!".
@@ -172,12 +167,12 @@ func volumeOf(key projectpath.Key) string { return projectpath.VolumeName("shop"
 
 func TestNew_keepsAProjectOnItsNode(t *testing.T) {
 	file := mounting("./data:/data ~/keys:/keys named:/n", "./data/dump:/dump:ro")
-	const mounts = "shop_a has /srv/shop/data:/data /home/me/keys:/keys,create=true shop_named:/n [node.hostname==n2] " +
-		"shop_b has /srv/shop/data/dump:/dump [node.hostname==n2]"
+	const mounts = "shop_a has /srv/shop/data:/data /home/me/keys:/keys,create=true shop_named:/n [] " +
+		"shop_b has /srv/shop/data/dump:/dump []"
 	m := newMachines(t, map[string]string{"data/dump/1": "x"}).onNode("n2")
 	m.withData("n2/srv/shop/data", "n2/srv/shop/data/dump", "n3/srv/shop/data")
 	m.want(file, mounts, "/srv/shop/data is on n2", "without n2, shop_a waits", "/home/me/keys is new, and starts empty on n2",
-		"shop_named is new, and starts empty on n2", "!WARNING").apply("n2")
+		"shop_named is new, and starts empty on n2", "shop_b lists data-paths [/srv/shop/data/dump]", "!WARNING").apply("n2")
 	m.want(file, "!update", "!WARNING")
 
 	m.fromElsewhere(nil)
@@ -200,7 +195,7 @@ func TestNew_followsADirectoryThatAUserHasMoved(t *testing.T) {
 	file := mounting("./data:/data")
 	m := newMachines(t, nil).onNode("n1").want(file).apply("n1")
 	m.record("/srv/shop/data", "n3", "shop_a")
-	m.want(mounting("./data:/data", "./logs:/logs"), "/data,create=true [node.hostname==n3]", "logs is new, and starts empty on n3")
+	m.want(mounting("./data:/data", "./logs:/logs"), "/data,create=true []", "keep service shop_a", "logs is new, and starts empty on n3")
 }
 
 func TestNew_refusesDataThatATaskWouldNotGet(t *testing.T) {
@@ -284,12 +279,12 @@ func TestNew_looksForAbsolutePathsOnTheNodes(t *testing.T) {
 	m := newMachines(t, nil).withData("n3/srv/app", "n3/srv/app/db", "n2/media", "n1/", "n2/", "n3/")
 	m.found["n1/media"] = volumestatus.Found{Exists: true, KeepsData: true, Empty: true}
 	m.want(mounting("/srv/app/db:/db"), "/srv/app/db is on n3", "/db []")
-	m.want(mounting("/srv/app/db:/db", "/srv/app:/all:ro"), "/all [node.hostname==n3]")
+	m.want(mounting("/srv/app/db:/db", "/srv/app:/all:ro"), "/srv/app is on n3", "shop_b lists data-paths [/srv/app]")
 	m.want(mounting("/:/host:z"), "shop_a has /:/host []", "!path", "!note", "!WARNING")
 	m.want(mounting("/new:/new"), "/new is new, and starts empty on n1", "create=true")
 	file := mounting("/media:/m:ro")
-	m.want(file, "[node.hostname!=n1 node.hostname!=n3]").apply("n2").want(file, "!update")
-	m.withData("n3/media").want(file, "/m [node.hostname!=n1]")
+	m.want(file, "/m []", "lists machine-paths [/media]", "only where /media is: on n2").apply("n2").want(file, "!update")
+	m.withData("n3/media").want(file, "!update", "only where /media is: on n2 and n3")
 	m.SELinux = true
 	m.want(mounting("/media:/m:z"), "refused", "chcon")
 }
@@ -333,12 +328,11 @@ func TestNew_keepsADirectoryThatItHasCreatedForAReader(t *testing.T) {
 func TestNew_namesTheRestOfAMoveOfAProject(t *testing.T) {
 	file := mounting("./a:/a ./b:/b ./c:/c named:/n /cache")
 	m := newMachines(t, nil).onNode("n1").want(file).apply("n1")
-	m.Volumes["shop_a.1-0"] = plan.Volume{Target: "/cache", Nodes: []string{"n1"}, Services: []string{"shop_a"}}
+	m.Volumes["shop_a.1-0"] = plan.Volume{Name: "shop_a.1-0", Target: "/cache", Nodes: []string{"n1"}, Services: []string{"shop_a"}}
 	m.want(mounting("./cache:/cache"), "no longer gets the files of the anonymous volume shop_a.1-0")
 	m.want(web(""), "no other service gets the anonymous volume shop_a.1-0")
 	m.record("/srv/shop/b", "n2", "shop_a")
-	m.want(file, "refused", "use /srv/shop/a n2", "use /srv/shop/c n2", "move shop_a.1-0 n2",
-		"--constraint-rm node.hostname==n1 for shop_a, and then skep volume move shop_named n2")
+	m.want(file, "WARNING /srv/shop/b is on n2, but is needed together with /srv/shop/a on n1; run skep volume move /srv/shop/b n1")
 }
 
 func TestNew_createsANewPartOfAVolumeAndLeavesTheRestAlone(t *testing.T) {
@@ -348,12 +342,6 @@ func TestNew_createsANewPartOfAVolumeAndLeavesTheRestAlone(t *testing.T) {
 	if u := m.last.Volumes[0].Upload; u == nil || !u.IsNeeded || u.Supplied != "" || len(u.Missing) != 1 {
 		t.Errorf("got the upload %+v", u)
 	}
-}
-
-func TestNew_warnsOfASecondStackOnOneDirectory(t *testing.T) {
-	m := newMachines(t, nil).onNode("n1").withData("n1/srv/shop/data")
-	m.Volumes["/srv/shop/data"] = plan.Volume{Nodes: []string{"n1"}, State: localvolume.Placed, Services: []string{"old_db"}}
-	m.want(mounting("./data:/d"), "WARNING /srv/shop/data is in use outside this stack, by old_db")
 }
 
 func TestNew_sharesAFileOfADirectoryThatIsWritten(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -79,7 +80,9 @@ func diff(from, to swarm.ServiceSpec, reveal bool) (fields []Field) {
 
 func isRedundant(path string) bool {
 	isID := strings.HasSuffix(path, ".SecretID") || strings.HasSuffix(path, ".ConfigID")
-	isOwnLabel := path == "Labels."+projectpath.Label || path == "Labels."+pinnedLabel // the plan's data says the same
+	isOwnLabel := slices.Contains([]string{ // the plan's data says the same
+		projectpath.Label, pinnedLabel, string(skeplabel.DataPaths), string(skeplabel.MachinePaths),
+	}, strings.TrimPrefix(path, "Labels."))
 	return isID || isOwnLabel || path == "ForceUpdate" || path == "Labels."+stack.ImageLabel
 }
 

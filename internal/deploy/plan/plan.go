@@ -62,7 +62,7 @@ type Volume struct {
 	Name string
 	// Path is set for the volume of a path of the project, and Target, a path in the container, for an anonymous one.
 	Path, Target string `json:",omitempty"`
-	// Nodes is empty if no node has the data yet. Planned is then the node that will, unless the scheduler chooses it.
+	// Nodes is empty if no node has the data yet. Planned is then the node that will, if the managers can tell.
 	Nodes   []string
 	Planned string            `json:",omitempty"`
 	State   localvolume.State `json:",omitempty"`
@@ -86,10 +86,18 @@ type State struct {
 	Images map[string]serviceimage.Check
 	// Volumes says where the data of each volume is, by name. It is nil if the swarm cannot say that.
 	Volumes map[string]Volume
-	// Paths has the nodes' answers about the paths that the stack mounts.
-	Paths map[string][]volumestatus.Found
+	// Homes is the managers' answer to [HomesRequest]. It is zero unless they choose homes.
+	Homes volumestatus.Homes
 	// History is nil if the swarm keeps none.
 	History *history.History
+}
+
+// ChoosesHomes reports whether all managers can answer a [HomesRequest], and follow the labels that the answer asks for.
+func (s *State) ChoosesHomes() bool {
+	isTooOld := func(n swarm.Node) bool {
+		return n.ManagerStatus != nil && !extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).StackData
+	}
+	return s.LikeCompose && !slices.ContainsFunc(s.NodeList, isTooOld)
 }
 
 // planner collects a plan, and the reasons why it cannot be carried out.
@@ -99,8 +107,6 @@ type planner struct {
 	have     *State
 	prune    bool
 	contents map[string]Content // by kind and the name in the stack
-	homes    map[string]int     // the number of planned pieces of data, by hostname
-	linked   map[string]string  // values of skeplabel.LinkedLabel, by service
 	problems []error
 }
 
@@ -130,7 +136,7 @@ func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
 func newPlanner(want *stack.Stack, have *State) *planner {
 	return &planner{
 		Plan: &Plan{Stack: want.Name, Warnings: slices.Clone(want.Warnings), Notes: slices.Clone(want.Notes)},
-		want: want, have: have, contents: map[string]Content{}, homes: map[string]int{}, linked: map[string]string{},
+		want: want, have: have, contents: map[string]Content{},
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/composefile/composetest"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
@@ -326,26 +325,6 @@ func TestNew_notesOnlyMountsThatMayLackTheirData(t *testing.T) {
 	w := newWorld(t)
 	w.Skep, w.Volumes = false, nil
 	w.want(fmt.Sprintf(file, "volumes: ['one:/v']"), "shop_a and shop_b share its data only if")
-}
-
-func TestNew_tellsAServiceWhatLaterOnesNeedOfItsData(t *testing.T) {
-	const file = `services:
-  db: {image: a, volumes: ['db:/v', '/etc/ssl:/ssl:ro']}
-  app: {image: a, volumes: ['app:/v'], deploy: {placement: {constraints: [node.hostname==%s]}}}
-  backup: {image: a, volumes: ['db:/db:ro', 'app:/app:ro'], depends_on: [db, app]}
-  other: {image: a, volumes: ['other:/v', '/etc/ssl:/ssl:ro']}
-volumes: {db: , app: , other: }`
-	w := newWorld(t)
-	w.LikeCompose = true
-	w.deploy(fmt.Sprintf(file, "n2"))
-	got := map[string]string{}
-	for _, s := range w.Services {
-		got[s.Spec.Name] = fmt.Sprint(skeplabel.LinkedOf(&swarmv1.Annotations{Labels: s.Spec.Labels}))
-	}
-	if got["shop_db"] != "{[shop_app shop_db] [node.hostname==n2]}" || got["shop_other"] != "{[] []}" {
-		t.Errorf("got %v", got)
-	}
-	w.want(fmt.Sprintf(file, "n3"), "keep service shop_db")
 }
 
 func TestNew_givesNetworksNamesThatTheSwarmAccepts(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 // is how a renamed database looks, and two of them would damage their files. It also warns of data without a name.
 func (p *planner) checkRenamed(leftover swarm.Service) {
 	for _, name := range slices.Sorted(maps.Keys(p.have.Volumes)) {
-		if v := p.newPiece(name); v.Target != "" && slices.Contains(v.Services, leftover.Spec.Name) {
+		if v := p.have.Volumes[name]; v.Target != "" && slices.Contains(v.Services, leftover.Spec.Name) {
 			p.warn("no other service gets the anonymous volume %s of %s; to use its files, mount it as an external volume",
 				v.Title(), leftover.Spec.Name)
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
-	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -142,24 +141,6 @@ func (p *planner) isAwaitedInVain(name string) bool {
 	}
 	own := slices.DeleteFunc(slices.Clone(p.have.Tasks), func(t extension.Task) bool { return t.ServiceID != s.ID })
 	return stack.RunsOnce(s.Spec) && (progress.JobHasFailed(*s, own) || slices.ContainsFunc(own, progress.IsLive))
-}
-
-// listData adds the data of a service to the plan, which then shows a volume that would start empty.
-func (p *planner) listData(service *draft) {
-	for _, m := range p.mountsOf(service) {
-		v, isKnown := p.have.Volumes[m.Name]
-		if !m.Bound || !isKnown && localvolume.IsDirectory(m.Name) {
-			continue
-		}
-		i := slices.IndexFunc(p.Volumes, func(v Volume) bool { return v.Name == m.Name })
-		if i < 0 {
-			v.Name, v.Services = m.Name, nil
-			i, p.Volumes = len(p.Volumes), append(p.Volumes, v)
-		}
-		if service.waits() {
-			p.Volumes[i].Services = appendNew(p.Volumes[i].Services, service.Spec.Name)
-		}
-	}
 }
 
 // restoreImage adds what the name of a service's image does not show.

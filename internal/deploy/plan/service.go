@@ -74,9 +74,6 @@ func (p *planner) planServices() {
 		if planned.Action == Create || planned.Action == Update {
 			planned.reserve(p.namesToReserve(s))
 			delete(planned.Spec.Labels, skeplabel.LinkedLabel)
-			if linked := p.linked[planned.Name]; linked != "" {
-				planned.Spec.Labels[skeplabel.LinkedLabel] = linked
-			}
 		}
 		p.warnOfMissedRestart(s, planned)
 		p.Services = append(p.Services, planned)
@@ -143,7 +140,7 @@ func (p *planner) noteMounts(s *swarmv1.Service) {
 		switch {
 		case m.Bound && m.Writes && !m.NeedsHome && !localvolume.IsOfSystem(m.Name):
 			p.warn("service %s starts without the data in %s if it has to change its node", service.GetName(), m.Name)
-		case m.WritesAtHome() && !m.Exclusive && service.GetLabels()[skeplabel.SharedData] == "":
+		case m.WritesAtHome() && !m.Exclusive && !m.IsDataPath && service.GetLabels()[skeplabel.SharedData] == "":
 			p.warn("service %s: its tasks on different nodes have different data in %s; set %s in deploy.labels: "+
 				"true runs all with the data of the first, false accepts it", service.GetName(), m.Name, skeplabel.SharedData)
 		case !m.Bound && slices.ContainsFunc(p.want.Volumes, isShared):

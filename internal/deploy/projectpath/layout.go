@@ -39,7 +39,8 @@ type Place struct {
 	// Source is the absolute path on a node, or the name of a volume.
 	Source  string
 	Subpath string `json:",omitempty"`
-	// Node is the hostname of the node with the path. Without it, the path is looked for like any absolute one.
+	// Node marks a path of a project on a node, with the hostname that the first deploy has found. Only the managers'
+	// record says where the path is now. Without Node, the path is looked for like any absolute one.
 	Node string `json:",omitempty"`
 	// Written is set once a service has mounted the path writable. From then on it is data.
 	Written bool `json:",omitempty"`

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 func (w *workload) addMount(m mount.Mount) {
@@ -92,7 +93,7 @@ func (w *workload) useVolume(v Volume) {
 
 // addBind mounts a path of a node. given may be nil. node is that of the project, or empty for any other path.
 func (w *workload) addBind(m mount.Mount, given *types.ServiceVolumeBind, node string) {
-	bind := Bind{Source: path.Clean(m.Source), Node: node, MayCreate: mayCreate(given)}
+	bind := volumestatus.Bind{Source: path.Clean(m.Source), Node: node, MayCreate: mayCreate(given)}
 	given = cmp.Or(given, &types.ServiceVolumeBind{})
 	if !path.IsAbs(m.Source) {
 		w.refuse(m.Source+" is no path of a node, and cannot be copied; use a named volume", "volumes")

@@ -40,7 +40,8 @@ func (t *translator) recall() {
 			}
 		}
 	}
-	t.followHomes()
+	t.followProject()
+	t.forgetGivenUp()
 }
 
 // recallServices finds the places that the deployed services have. Those with directories come first, because only an
@@ -79,46 +80,66 @@ func (t *translator) recallServices() {
 // warnOfIgnoredPlace warns if a label has another place for a mounted path, and recall has not accepted it.
 func (t *translator) warnOfIgnoredPlace(key projectpath.Key) {
 	claimed, chosen := t.claimed.Places[key].Source, t.layout.Places[key].Source
-	isGivenUp := slices.ContainsFunc(t.target.Data, func(v volumestatus.Volume) bool {
-		return v.Name == claimed && v.State == localvolume.GivenUp
-	})
-	if !isGivenUp && !slices.Contains([]string{"", chosen, t.before.Places[key].Source}, claimed) {
+	isGivenUp := t.recordOf(claimed).State == localvolume.GivenUp
+	isMoved := t.before.Places[key].Node != "" && t.recordOf(claimed).Current != nil
+	if !isGivenUp && !isMoved && !slices.Contains([]string{"", chosen, t.before.Places[key].Source}, claimed) {
 		t.warn("%s is %s. A label %s says %s, which the stack's mounts do not confirm; "+
 			"a deployer may have written it. Only if you know that your data is there, name that source in the file", key, chosen, projectpath.Label, claimed)
 	}
 }
 
-// followHomes applies the user's word on directories. One that was given up gets a new place. If skep volume use has taken
-// all directories away from the project's node, the other paths go along.
-func (t *translator) followHomes() {
-	var homes []string
-	for _, v := range t.target.Data {
-		for key, place := range t.before.Places {
-			switch {
-			case place.Node == "" || place.Source != v.Name:
-			case v.State == localvolume.GivenUp:
-				delete(t.before.Places, key)
-			case v.Current != nil:
-				place.Node = v.Current.Node.Hostname
-				t.before.Places[key], homes = place, append(homes, place.Node)
-			}
+// followProject gives a path its place in this folder if its data is there now. The node tells that of a directory that
+// was moved or renamed. Of a copy, the user tells it with skep volume use, while no task uses the former place.
+func (t *translator) followProject() {
+	for key, place := range t.before.Places {
+		here := t.target.Here.Place(t.stack.Name, key)
+		former, named := t.recordOf(place.Source), t.recordOf(here.Source)
+		isIdle := former.Current == nil || len(former.Current.Services) == 0
+		isNamed := named.State == localvolume.Placed && named.Owner == "" && len(named.Services) == 0
+		isOtherPath := place.Written && !place.IsVolume() && !here.IsVolume() && here.Source != place.Source
+		if isOtherPath && (t.target.MovedFrom[here.Source] == place.Source || isNamed && isIdle) {
+			t.note("%s is now %s, and no longer %s", key, here.Source, place.Source)
+			here.Written = true
+			t.before.Places[key], t.before.Root = here, &t.target.Here
 		}
 	}
-	root := t.before.Root
-	isRoot := func(n swarm.Node) bool { return n.Description.Hostname == root.Node }
-	switch {
-	case root == nil || root.Node == "" || slices.Contains(homes, root.Node):
-	case len(homes) > 0:
-		for key, place := range t.before.Places {
-			if place.Node == root.Node {
-				place.Node = homes[0]
-				t.before.Places[key] = place
-			}
-		}
-		root.Node = homes[0]
-	case !slices.ContainsFunc(t.target.NodeList, isRoot):
+}
+
+// forgetGivenUp lets a directory that was given up get a new place, and the project too if its node was removed.
+func (t *translator) forgetGivenUp() {
+	maps.DeleteFunc(t.before.Places, func(_ projectpath.Key, place projectpath.Place) bool {
+		return place.Node != "" && t.recordOf(place.Source).State == localvolume.GivenUp
+	})
+	root := cmp.Or(t.before.Root, &projectpath.Root{})
+	node := t.nodeOf(projectpath.Place{Node: root.Node})
+	if node != "" && !slices.ContainsFunc(t.target.NodeList, func(n swarm.Node) bool { return n.Description.Hostname == node }) {
 		t.before.Root = nil
 	}
+}
+
+// recordOf returns what the managers know of a volume or a path, or the zero value.
+func (t *translator) recordOf(name string) (found volumestatus.Volume) {
+	if i := slices.IndexFunc(t.target.Data, func(v volumestatus.Volume) bool { return v.Name == name }); i >= 0 {
+		found = t.target.Data[i]
+	}
+	return found
+}
+
+// nodeOf returns the hostname of the node that has a path of the project, or "" for any other place.
+//
+// Place.Node only says where the project was at its first deploy. Moves and failovers change nothing but the records. So
+// the record of the path counts, or, if the path is new, that of another path of the project.
+func (t *translator) nodeOf(place projectpath.Place) string {
+	candidates := []projectpath.Place{place}
+	for _, key := range t.before.Keys() {
+		candidates = append(candidates, t.before.Places[key])
+	}
+	for _, c := range candidates {
+		if current := t.recordOf(c.Source).Current; current != nil && c.Node != "" && c.Node == place.Node {
+			return current.Node.Hostname
+		}
+	}
+	return place.Node
 }
 
 // isBestMatch reports whether a directory of a node may be the source of m, and of no mount with a longer path.

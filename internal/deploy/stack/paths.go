@@ -3,6 +3,7 @@ package stack
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"path"
@@ -15,6 +16,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/deploy/projectpath"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // pathMount is the mount of a path of the project.
@@ -132,7 +134,9 @@ func (t *translator) addPlace(m *pathMount, lasting *projectpath.Layout) {
 		place = before
 	case m.info == nil, t.touchesData(m.key):
 		place = m.inOwnVolume(root.Place(t.stack.Name, m.key))
-	case root.Dir != "" && here.Node == root.Node:
+	case t.isHere(m.key, before) && before.Node != "":
+		place = before
+	case root.Dir != "" && here.Node == t.nodeOf(projectpath.Place{Node: root.Node}):
 		place = m.inOwnVolume(here.Place(t.stack.Name, m.key))
 	default:
 		place = m.inOwnVolume(projectpath.Root{}.Place(t.stack.Name, m.key))
@@ -140,15 +144,27 @@ func (t *translator) addPlace(m *pathMount, lasting *projectpath.Layout) {
 	place.Written = t.isWritten(m.key)
 	t.layout.Places[m.key] = place
 	if m.info != nil && !place.IsVolume() && !t.isHere(m.key, place) {
-		t.warn("%s stays %s on its node, as at the first deploy. Its files in this folder are not used: change them there",
-			m.key, place.Source)
+		t.warnOfUnusedFiles(m.key, place)
 	}
+}
+
+// warnOfUnusedFiles is for a path that exists in this folder, although its place is another path or on another node.
+func (t *translator) warnOfUnusedFiles(key projectpath.Key, place projectpath.Place) {
+	text := fmt.Sprintf("%s stays %s on %s. Its files in this folder are not used: change them there",
+		key, place.Source, cmp.Or(t.nodeOf(place), "its node"))
+	here := t.target.Here.Place(t.stack.Name, key)
+	isOlderCopy := slices.ContainsFunc(t.recordOf(here.Source).Copies, func(c *volumestatus.Copy) bool { return c.Node.Hostname == here.Node })
+	if here.Node != "" && !isOlderCopy {
+		text += fmt.Sprintf(". If they are the current ones, stop its services, run skep volume use %s %s, and deploy again",
+			here.Source, here.Node)
+	}
+	t.warn("%s", text)
 }
 
 // isHere reports whether a place is the path itself, in the folder from which this deploy runs.
 func (t *translator) isHere(key projectpath.Key, place projectpath.Place) bool {
 	local := t.target.Here.Place(t.stack.Name, key)
-	return !local.IsVolume() && place.Source == local.Source && cmp.Or(place.Node, local.Node) == local.Node
+	return !local.IsVolume() && place.Source == local.Source && cmp.Or(t.nodeOf(place), local.Node) == local.Node
 }
 
 // inOwnVolume completes the place of a single file that has a volume for itself.
@@ -159,7 +175,7 @@ func (m *pathMount) inOwnVolume(place projectpath.Place) projectpath.Place {
 	return place
 }
 
-// addPath mounts a path of the project, and the paths in it that have their places elsewhere.
+// addPath mounts a path of the project. A path inside it that has a volume of its own gets a further mount.
 func (w *workload) addPath(m *pathMount, base mount.Mount) {
 	for _, key := range w.layout.Keys() {
 		rest, isInside := key.In(m.key)
@@ -183,7 +199,7 @@ func (w *workload) addPath(m *pathMount, base mount.Mount) {
 		if inner.Source = place.Source; place.IsVolume() {
 			w.addPathVolume(inner, place)
 		} else {
-			w.addBind(inner, m.Bind, place.Node)
+			w.addBind(inner, m.Bind, w.nodeOf(place))
 		}
 	}
 	w.spec.Labels[projectpath.Label] = w.used.String()

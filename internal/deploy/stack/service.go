@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // workload is a service or a job of the project, while it is translated.
@@ -29,7 +30,7 @@ type workload struct {
 	triggers *types.TriggerConfig
 	// imageOf names the service that builds the image of a job of pre_start.
 	imageOf string
-	binds   []Bind
+	binds   []volumestatus.Bind
 	// used is the part of the layout that the workload mounts.
 	used    projectpath.Layout
 	others  map[string]*workload

@@ -49,8 +49,8 @@ type Stack struct {
 // Service is a service or a job.
 type Service struct {
 	Spec swarm.ServiceSpec
-	// Binds are the paths that the plan looks for on the nodes.
-	Binds []Bind
+	// Binds are the paths that the managers look for on the nodes.
+	Binds []volumestatus.Bind
 	// After has the names of the services that are deployed first.
 	After []string
 	// RestartsWith has those of them with restart: true in depends_on.
@@ -65,14 +65,6 @@ type Service struct {
 	Manual bool
 	// RunKeys are the keys of the file that have become the label skep.run, and need an admin.
 	RunKeys []string
-}
-
-// Bind is a path of a node that a service mounts.
-type Bind struct {
-	Source string
-	// Node is the hostname of the project's node, if the path belongs to the project.
-	Node      string
-	MayCreate bool
 }
 
 // Network is a network that the stack creates, or an external one.
@@ -114,6 +106,8 @@ type Target struct {
 	// Here is the project's directory if it is on a node. Tracked has its files that are in Git.
 	Here    projectpath.Root
 	Tracked map[projectpath.Key]bool
+	// MovedFrom has the recorded path of each directory in Here that was moved there, by its present path.
+	MovedFrom map[string]string
 	// GitError is set if the project is in a repository that Git cannot read.
 	GitError error
 }

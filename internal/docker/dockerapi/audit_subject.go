@@ -31,7 +31,7 @@ var (
 	streamRequests     = regexp.MustCompile(`^GET /containers/.+/attach/ws$`)
 	credentialRequests = regexp.MustCompile(`^(GET /swarm(/unlockkey)?|POST /auth|GET /containers/.+/(archive|export))$`)
 	readRequests       = regexp.MustCompile(`^((GET|HEAD|OPTIONS) |POST /(containers|exec)/.+/(wait|resize)$|` +
-		`POST /skep/paths$|PUT /skep/stacks/[^/]+/queue/[^/]+$)`)
+		`POST /skep/(paths|stacks/[^/]+/homes)$|PUT /skep/stacks/[^/]+/queue/[^/]+$)`)
 )
 
 // effectOf returns the effect of a request for a path without an API version.

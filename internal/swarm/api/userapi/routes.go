@@ -90,6 +90,7 @@ func (a *API) allowedRoutes() []route {
 	allow(deployer, a.useExec, get, "/exec/{name}/json")
 	allow(deployer, a.useExec, post, "/exec/{name}/start", "/exec/{name}/resize")
 
+	allow(deployer, a.pass, post, history.StacksPath+"/{stack}"+volumestatus.HomesSuffix)
 	allow(deployer, a.putFiles, put, volumestatus.Path+"/{name}"+volumestatus.FilesSuffix)
 	allow(deployer, a.transferVolumes, post, volumestatus.Path+"/{name:.*}"+volumestatus.ExportSuffix)
 	allow(deployer, a.transferVolumes, put, volumestatus.Path+"/{name:.*}"+volumestatus.ImportSuffix)

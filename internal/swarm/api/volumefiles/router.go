@@ -13,7 +13,9 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
+	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -25,6 +27,8 @@ const askTimeout = 30 * time.Second
 type Router struct {
 	Node    Node
 	Engines Engines
+	// Scheduler need not run: it only makes previews.
+	Scheduler *scheduler.Scheduler
 }
 
 // Node is this node. Unless it is a manager, its methods return an error or nil.
@@ -46,6 +50,7 @@ type Engines interface {
 func (s Router) Routes() []dockerapi.Route {
 	return []dockerapi.Route{
 		{Method: http.MethodPost, Path: volumestatus.FindPath, Handler: s.findPaths},
+		{Method: http.MethodPost, Path: history.StacksPath + "/{stack}" + volumestatus.HomesSuffix, Handler: s.planHomes},
 		{Method: http.MethodPut, Path: volumestatus.Path + "/{name}" + volumestatus.FilesSuffix, Handler: s.putFiles},
 		{Method: http.MethodPost, Path: volumestatus.Path + "/{name:.*}" + volumestatus.ExportSuffix, Handler: s.export},
 		{Method: http.MethodPut, Path: volumestatus.Path + "/{name:.*}" + volumestatus.ImportSuffix, Handler: s.importTar},

@@ -92,6 +92,8 @@ func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Serv
 		case r == nil:
 			// Further replicas wait too, or their new copies would be taken for existing data.
 			site.Unknown = site.Unknown || (tracked && (m.NeedsHome || tasks.UpToDate(service, t)))
+		case m.IsMachinePath && r.PerNode:
+			site.restrict(r)
 		case settings.Waits(service) && (m.Bound || r.NeverHadHome() || r.Writer != ""):
 			site.bind(v, m, r, nameOf(service))
 		case settings.Waits(service) && r.State == localvolume.Placed && isFirstReplicaAway(v, service, r.Node.ID):
@@ -135,7 +137,7 @@ func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Serv
 // service needs a home.
 func RecordFor(v *store.View, m localvolume.Mount) (r *localvolume.Record, tracked bool) {
 	needsHome := func(other localvolume.Mount) bool { return other.Name == m.Name && other.NeedsHome }
-	if m.NeedsHome || !localvolume.IsDirectory(m.Name) || anyDirectoryMount(v, needsHome) {
+	if m.NeedsHome || m.IsMachinePath || !localvolume.IsDirectory(m.Name) || anyDirectoryMount(v, needsHome) {
 		return Get(v, m.Name), true
 	}
 	return nil, false

@@ -33,8 +33,8 @@ type Mount struct {
 	// NeedsHome is set if this mount makes the managers record a home. For a directory, that takes a writer with the
 	// label skep.volume-policy=wait, or IsDataPath. A one-off only follows the home of its service, and never owns data.
 	NeedsHome bool
-	// IsDataPath is set if the service lists the path in skeplabel.DataPaths.
-	IsDataPath bool
+	// IsDataPath is set if the service lists the path in skeplabel.DataPaths, and IsMachinePath if in MachinePaths.
+	IsDataPath, IsMachinePath bool
 	// CreatesPath is set if the engine creates a directory that is missing.
 	CreatesPath bool
 }
@@ -104,12 +104,14 @@ func mounts(
 		all[i].CreatesPath = m.GetBindOptions().GetCreatemountpoint()
 	}
 	dataPaths := skeplabel.DataPaths.In(s.GetSpec().GetAnnotations().GetLabels())
+	machinePaths := skeplabel.MachinePaths.In(s.GetSpec().GetAnnotations().GetLabels())
 	for i := range all {
 		m := &all[i]
 		isLabeled := skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) == skeplabel.VolumeWait
 		writesAtHome := m.Exclusive || slot == FirstSlot(s) || skeplabel.SharesData(s.GetSpec().GetAnnotations())
-		m.Bound = !isGlobal(s) && (!m.Writes || writesAtHome)
 		m.IsDataPath = IsDirectory(m.Name) && slices.Contains(dataPaths, m.Name)
+		m.IsMachinePath = IsDirectory(m.Name) && slices.Contains(machinePaths, m.Name)
+		m.Bound = !isGlobal(s) && (!m.Writes || writesAtHome || m.IsDataPath)
 		isData := !IsDirectory(m.Name) || m.IsDataPath || (m.Writes && isLabeled)
 		m.NeedsHome = m.Bound && !skeplabel.IsOneOff(s) && isData && !IsOfSystem(m.Name)
 	}

@@ -15,6 +15,8 @@ type Found struct {
 	Token, Writer     string
 	// Empty is set for a directory without entries.
 	Empty bool
+	// MovedFrom is the recorded path of a directory that was moved from there to this path.
+	MovedFrom string `json:",omitempty"`
 }
 
 // FilesSuffix follows the route of a volume. It takes a PUT of a tar archive with files of a project, and returns

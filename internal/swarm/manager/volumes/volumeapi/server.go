@@ -113,6 +113,10 @@ func (s *Server) Use(ctx context.Context, req *skepv1.UseVolumeRequest) (*skepv1
 	if err != nil {
 		return nil, toStatus(err)
 	}
+	if req.GetReserve() {
+		err := s.store.Update(ctx, func(tx *store.Tx) error { return volumes.Reserve(tx, req.GetVolume(), n) })
+		return &skepv1.UseVolumeResponse{}, toStatus(err)
+	}
 	found, err := s.verify(ctx, n, req.GetVolume())
 	if err != nil {
 		return nil, toStatus(err)

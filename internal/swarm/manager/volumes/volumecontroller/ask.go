@@ -36,6 +36,9 @@ func (v *volume) describeInputs(r *localvolume.Record) string {
 			text = fmt.Appendln(text, t.GetId(), tasks.Wanted(t), tasks.Occupies(t), volumes.HasStarted(t))
 		}
 	}
+	if r != nil { // that depends on other records too
+		text = fmt.Appendln(text, v.isFormerPath(r))
+	}
 	isSettled := r != nil && r.Node.ID != "" && !r.Unverified && len(r.Copies) == 0
 	for n := range v.view.Nodes.All() {
 		if !isSettled || n.GetId() == r.Node.ID || n.GetDescription().GetHostname() == r.Node.Hostname {

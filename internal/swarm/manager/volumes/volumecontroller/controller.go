@@ -137,7 +137,7 @@ func (c *Controller) findDue(
 	users := volumes.Users(view)
 	records := map[string]*localvolume.Record{}
 	for name, list := range users {
-		if slices.ContainsFunc(list, needsHome) {
+		if slices.ContainsFunc(list, needsHome) || slices.ContainsFunc(list, isMachinePath) {
 			records[name] = nil
 		}
 	}

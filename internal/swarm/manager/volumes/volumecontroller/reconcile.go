@@ -41,7 +41,7 @@ type volume struct {
 func (v *volume) reconcile(ctx context.Context, r *localvolume.Record) *localvolume.Record {
 	r = cmp.Or(r, &localvolume.Record{Name: v.name, State: localvolume.New})
 	if r.NeverHadHome() && !slices.ContainsFunc(v.users, needsHome) {
-		return nil
+		return v.findMachinePath(ctx, r)
 	}
 	isDataPath := slices.ContainsFunc(v.users, (*volumes.User).ListsPath)
 	v.fileIsData = isDataPath || r.Token == localvolume.FileToken || !slices.ContainsFunc(v.users, needsHome)
@@ -63,7 +63,7 @@ func (v *volume) reconcile(ctx context.Context, r *localvolume.Record) *localvol
 		v.checkOwner(r)
 	}
 	hasNoData := r.State == localvolume.New || (r.State == localvolume.GivenUp && len(r.Copies) == 0)
-	if hasNoData && !v.hasWaitingTask() {
+	if hasNoData && !v.hasWaitingTask() || v.isFormerPath(r) {
 		return nil
 	}
 	if r.State == localvolume.GivenUp && !r.Unverified {
@@ -269,4 +269,14 @@ func (v *volume) anyTask(matches func(*swarmv1.Task) bool) bool {
 
 func (v *volume) hasWaitingTask() bool {
 	return v.anyTask(func(t *swarmv1.Task) bool { return tasks.Active(t) && !tasks.WasAssigned(t) })
+}
+
+// isFormerPath reports whether a directory has vanished without a loss, so that its record can end. No service mounts
+// the path any more, and either no service ever wrote to it, or the directory has a record under its new path.
+func (v *volume) isFormerPath(r *localvolume.Record) bool {
+	if !localvolume.IsDirectory(r.Name) || r.State != localvolume.Missing || len(v.users) > 0 {
+		return false
+	}
+	isPlaced := func(other *localvolume.Record) bool { return other.State == localvolume.Placed }
+	return r.Owner == "" || slices.ContainsFunc(volumes.OtherPaths(v.view, r.Name, r.Node.ID, r.Token), isPlaced)
 }

@@ -1,0 +1,74 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/skep/skep/internal/deploy/projectpath"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+)
+
+// addDataLabels gives the directories of a service a home, and keeps its replicas together. The files have priority.
+func (p *planner) addDataLabels(service *draft) {
+	labels := service.Spec.Labels
+	for _, m := range p.mountsOf(service) {
+		if !m.Writes || !m.Bound || localvolume.IsOfSystem(m.Name) {
+			continue
+		}
+		if localvolume.IsDirectory(m.Name) {
+			labels[skeplabel.VolumePolicy] = cmp.Or(labels[skeplabel.VolumePolicy], string(skeplabel.VolumeWait))
+		}
+		if !m.Exclusive && service.waits() && !p.isSpread(service) {
+			labels[skeplabel.SharedData] = cmp.Or(labels[skeplabel.SharedData], "true")
+		}
+	}
+}
+
+// leaveToAdmin adds no label to a service of an earlier release that the user may not change. That would refuse a deploy
+// in which the service stays as it is.
+func (p *planner) leaveToAdmin(service *draft) {
+	isEarlier := service.old != nil && service.old.Spec.Labels[skeplabel.Compose] == ""
+	if !isEarlier || p.have.User.IsAdmin() || p.checkSpec(service.old.Spec, p.facts()) == nil {
+		return
+	}
+	for _, label := range []string{skeplabel.Compose, skeplabel.VolumePolicy, skeplabel.SharedData, projectpath.Label} {
+		if service.old.Spec.Labels[label] == "" {
+			delete(service.Spec.Labels, label)
+		}
+	}
+	p.warn("service %s does not keep its directories and anonymous volumes until an admin deploys the stack", service.Spec.Name)
+}
+
+// isSpread reports whether the files ask for replicas on several nodes, or replicas have data of their own there already.
+func (p *planner) isSpread(service *draft) bool {
+	placement := service.Spec.TaskTemplate.Placement
+	if placement.MaxReplicas > 0 || len(placement.Preferences) > 0 || hasHostPort(service.Spec) {
+		return true
+	}
+	if service.old == nil || service.old.Spec.Labels[skeplabel.SharedData] == "true" {
+		return false
+	}
+	return slices.ContainsFunc(p.mountsOf(service), func(m localvolume.Mount) bool {
+		return m.Writes && p.ranOnSeveralNodes(service, m.Name)
+	})
+}
+
+// ranOnSeveralNodes reports whether the replicas of a deployed service have last run with a source on different nodes.
+func (p *planner) ranOnSeveralNodes(service *draft, source string) bool {
+	last := map[int]extension.Task{}
+	for _, t := range p.have.Tasks {
+		hasRun := t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
+		isOwn := t.ServiceID == service.old.ID && t.Spec.ContainerSpec != nil
+		isNewer := !t.CreatedAt.Before(last[t.Slot].CreatedAt)
+		if hasRun && isOwn && isNewer && slices.ContainsFunc(t.Spec.ContainerSpec.Mounts, hasSource(source)) {
+			last[t.Slot] = t
+		}
+	}
+	nodes := map[string]bool{}
+	for _, t := range last {
+		nodes[t.NodeID] = true
+	}
+	return len(nodes) > 1
+}

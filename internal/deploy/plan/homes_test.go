@@ -1,0 +1,171 @@
+package plan_test
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
+	"github.com/skep/skep/internal/swarm/manager/scheduler"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/homeplan"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// askManagers sets the answer that the managers' own code gives for the state of the machines.
+func (m *machines) askManagers(want *stack.Stack) {
+	m.Homes = volumestatus.Homes{}
+	if !m.ChoosesHomes() {
+		return
+	}
+	in := homeplan.Input{HomesRequest: plan.HomesRequest(want, &m.State), Stack: want.Name, View: m.view()}
+	for _, spec := range in.Services {
+		in.Add(m.stored(spec))
+	}
+	if !m.User.IsAdmin() {
+		in.LimitToStack()
+	}
+	in.Found, in.Preview = map[string][]volumestatus.Found{}, scheduler.New(scheduler.Config{}).Preview(in.View, time.Now())
+	for _, name := range in.Questions(nil) {
+		for _, n := range m.NodeList {
+			f := m.found[n.ID+name]
+			f.Node = volumestatus.Node{ID: n.ID, Hostname: n.ID}
+			in.Found[name] = append(in.Found[name], f)
+		}
+	}
+	m.Homes = homeplan.Plan(in)
+}
+
+func (m *machines) stored(spec swarm.ServiceSpec) *swarmv1.ServiceSpec {
+	stored, err := convert.StoredServiceSpec(spec, nil)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return stored
+}
+
+// view returns a store with the nodes, services, tasks and records. n1 has 1 GiB of memory, n2 has 2, and so on.
+func (m *machines) view() *store.View {
+	s := storetest.New(m.t)
+	can := extension.Capabilities{Skep: true, Socket: true, Compose: true, MovesVolumes: true, StackData: true}
+	err := s.Update(m.t.Context(), func(tx *store.Tx) (err error) {
+		for i, n := range m.NodeList {
+			err = errors.Join(err, tx.Create(&swarmv1.Node{
+				Id: n.ID, Spec: &swarmv1.NodeSpec{}, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY},
+				Description: &swarmv1.NodeDescription{
+					Hostname: n.ID, Resources: &swarmv1.Resources{MemoryBytes: int64(i+1) << 30},
+					Engine: &swarmv1.EngineDescription{EngineVersion: n.Description.Engine.EngineVersion, Plugins: can.Plugins()},
+				},
+			}))
+		}
+		for _, service := range m.Services {
+			err = errors.Join(err, tx.Create(&swarmv1.Service{Id: service.ID, Spec: m.stored(service.Spec)}))
+		}
+		for _, t := range m.Tasks {
+			task := tasks.New(nil, tx.Services.Get(t.ServiceID), uint64(t.Slot), t.NodeID, time.Now())
+			task.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING}
+			err = errors.Join(err, tx.Create(task))
+		}
+		for _, v := range m.Data {
+			r, node := &localvolume.Record{Name: v.Name, Owner: v.Owner}, v.Current.Node.ID
+			r.Place(localvolume.Node{ID: node, Hostname: node}, true)
+			r.Token = m.found[node+v.Name].Token
+			err = errors.Join(err, volumes.Put(tx, r))
+		}
+		return err
+	})
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return s.View()
+}
+
+func TestNew_givesNewDataOneHomeWithRoomForAllServices(t *testing.T) {
+	file := `volumes: {named: }
+services:
+  db: {image: a, volumes: ['./db:/d'], deploy: {resources: {reservations: {memory: 1500m}}}}
+  web: {image: a, volumes: ['named:/n', '/srv/new:/new'], deploy: {resources: {reservations: {memory: 1g}}}}`
+	newMachines(t, nil).want(file, "(./db) is new, and starts empty on n3", "shop_named is new, and starts empty on n3",
+		"/srv/new is new, and starts empty on n3", "needs 1 machine: n3", "no other machine has a copy of", "!hostname").
+		want(strings.ReplaceAll(file, "1500m", "8g"), "refused", "can get no home", "shop_db")
+}
+
+func TestNew_namesTheMoveAfterWhichAStackNeedsOneMachine(t *testing.T) {
+	file := mounting("named:/n", "/srv/a:/a", "/srv/b:/b")
+	m := newMachines(t, nil).want(file).apply("n1")
+	m.record("shop_named", "n3", "shop_a")
+	m.want(file, "each of 2 machines for its data: n1 and n3", "!update")
+}
+
+func TestNew_warnsOfAStandbyThatConstraintsPrevent(t *testing.T) {
+	file := web("volumes: ['/srv/a:/a'], deploy: {labels: {skep.standby: 1m}, placement: {constraints: [node.hostname==n1]}}")
+	newMachines(t, nil).want(file, "WARNING /srv/a gets no standby").want(strings.Replace(file, "==", "!=", 1), "!standby")
+}
+
+func TestNew_refusesAWriterFromASecondStack(t *testing.T) {
+	m := newMachines(t, nil).onNode("n1").want(mounting("./data:/d")).apply("n1")
+	m.Services[0].Spec.Labels[stack.Label] = "old"
+	clear(m.Deployed)
+	const shares = ", deploy: {labels: {skep.shared-data: 'true'}}"
+	m.want(web("volumes: ['./data:/d']"), "refused", "which service shop_a writes to", "skep deploy old")
+	m.want(web("volumes: ['./data:/d'], scale: 2"), "refused")
+	m.want(web("volumes: ['./data:/d:ro']"), "!refused")
+	m.want(web("volumes: ['./data:/d']"+shares), "!refused")
+	m.Here.Dir = "/srv/renamed"
+	for token, want := range map[string]string{"1a2b-3c4d-5e": "writes to as /srv/shop/data", "fuse": "!refused"} {
+		same := volumestatus.Found{Exists: true, KeepsData: true, Token: token}
+		m.found["n1/srv/shop/data"], m.found["n1/srv/renamed/data"] = same, same
+		m.want(web("volumes: ['./data:/d']"+shares), want)
+	}
+}
+
+func TestNew_followsAProjectToAnotherFolderOnlyWithItsData(t *testing.T) {
+	file := mounting("./data:/d")
+	m := newMachines(t, map[string]string{"data/rows": "1"}).onNode("n1").want(file).apply("n1").withData("n1/opt/shop/data")
+	m.Here.Dir = "/opt/shop"
+	m.want(file, "has /srv/shop/data:/d", "skep volume use /opt/shop/data n1")
+	m.MovedFrom = map[string]string{"/opt/shop/data": "/srv/shop/data"}
+	m.want(file, "has /opt/shop/data:/d", "/opt/shop/data is on n1", "!WARNING")
+	m.MovedFrom = nil
+	m.record("/opt/shop/data", "n1", "")
+	m.Data[0].Current.Services = []string{"shop_a"}
+	m.want(file, "has /srv/shop/data:/d")
+	m.Data[0].Current.Services = nil
+	m.want(file, "has /opt/shop/data:/d").apply("n1").want(file, "!update", "!WARNING")
+}
+
+func TestNew_keepsThePinsAndAddsNoPathsWhileAManagerIsOld(t *testing.T) {
+	file := mounting("./data:/d")
+	m := newMachines(t, nil).onNode("n1").want(file).apply("n1")
+	spec := m.Services[0].Spec
+	delete(spec.Labels, string(skeplabel.DataPaths))
+	spec.Labels["skep-deploy.pinned"], spec.TaskTemplate.Placement.Constraints = "true", []string{"node.hostname==n1"}
+	m.NodeList[2].ManagerStatus = &swarm.ManagerStatus{}
+	m.want(file, "!update").want(mounting("./data:/d", "named:/n"), "!refused")
+	m.want(mounting("./data:/d", "./logs:/l"), "refused", "upgrade all managers first")
+}
+
+func TestHomes_tellsADeployerNothingOfNodesAndOtherStacks(t *testing.T) {
+	m := newMachines(t, nil).withData("n2/root/keys")
+	m.record("blog_db", "n3", "blog_db")
+	m.User = &access.User{Name: "ci", Role: access.Deployer, Stacks: []string{"shop"}}
+	m.text(web("volumes: ['/root/keys:/k', 'blog_db:/b', 'own:/o']") + "\nvolumes: {own: , blog_db: {external: true}}")
+	if got := fmt.Sprint(m.Homes); !strings.Contains(got, "shop_own") || regexp.MustCompile("keys|blog|n2|n3").MatchString(got) {
+		t.Errorf("got %s", got)
+	}
+}

@@ -1,0 +1,63 @@
+package volumecontroller_test
+
+import (
+	"testing"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+)
+
+func TestMachinePath_keepsAServiceOnTheNodesThatHaveIt(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.fill("n1", directory, "")
+		s.fill("n3", directory, "films")
+		listed := labeled(string(skeplabel.MachinePaths), `["`+directory+`"]`)
+		s.deploy("player", mounting(directory+":ro"), listed, replicas(2))
+		s.wantRunning("player", "n3", "n3")
+		s.setUp("n3", false)
+		s.wantWaiting("player", directory)
+		s.fill("n2", directory, "films")
+		s.wantRunning("player", "n2", "n2")
+	})
+}
+
+func TestReserve_holdsTheHomeUntilATaskCreatesTheDirectory(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		reserve := func(node string) func(*store.Tx) error {
+			return func(tx *store.Tx) error { return volumes.Reserve(tx, directory, tx.Nodes.Get(node)) }
+		}
+		s.do(reserve("n2"))
+		s.do(reserve("n3"))
+		s.wantPath(directory, localvolume.Placed, "n3")
+		s.deploy("db", mounting(directory), waiting())
+		s.wantRunning("db", "n3")
+		if err := s.try(reserve("n1")); !errdefs.IsConflict(err) {
+			s.Errorf("a deploy with an outdated plan has got %v", err)
+		}
+	})
+}
+
+func TestDirectory_thatWasMovedKeepsOnlyItsNewRecord(t *testing.T) {
+	const moved, token = "/opt/db", "1a2b-3c4d-5e"
+	inSwarm(t, func(s *swarm) {
+		s.engines.change("n2", func(d *disk) { d.volumes[directory], d.tokens[directory] = "rows", token })
+		s.deploy("db", mounting(directory), waiting())
+		s.wantRunning("db", "n2")
+		s.engines.change("n2", func(d *disk) {
+			d.remove(directory)
+			d.volumes[moved], d.tokens[moved] = "rows", token
+		})
+		s.remove("db")
+		s.wantPath(directory, localvolume.Missing, "n2")
+		s.use(moved, "n2")
+		s.deploy("db", mounting(moved), waiting())
+		s.wantRunning("db", "n2")
+		if r := s.record(directory); r != nil {
+			s.Errorf("the former path has the record %+v", r)
+		}
+	})
+}

@@ -1,0 +1,58 @@
+package volumestatus
+
+import (
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+)
+
+// HomesSuffix follows the route of a stack. It takes a POST of a [HomesRequest], returns [Homes], and changes nothing.
+const HomesSuffix = "/homes"
+
+// HomesRequest asks where the data of a stack would be after a deploy.
+type HomesRequest struct {
+	// Services need only the fields that affect their placement.
+	Services []swarm.ServiceSpec
+	// Binds has the paths that each service mounts, by the name of the service. It counts only if an admin asks.
+	Binds map[string][]Bind `json:",omitempty"`
+	// Uploads has the new volumes that the client will fill, by name. A value is the path of the files on the client if
+	// they are data, or else empty.
+	Uploads map[string]string `json:",omitempty"`
+	// Sharing has the names of the services for which the files themselves set the label skep.shared-data=true.
+	Sharing []string `json:",omitempty"`
+	// Here is the hostname of the node on which the client runs, or empty.
+	Here string `json:",omitempty"`
+}
+
+// Bind is a path of a node that a service mounts.
+type Bind struct {
+	Source string
+	// Node is the hostname of the project's node, if the path belongs to the project. A record of the path overrules it.
+	Node      string
+	MayCreate bool
+}
+
+// Homes is the answer to a HomesRequest.
+type Homes struct {
+	// Data has the volumes and paths for which no record has a home yet, by name.
+	Data map[string]Home
+	// Paths says what the deploy must add to the spec of each service, by the name of the service.
+	Paths map[string][]PathSetting
+	// These are sentences for the plan. The deploy must not begin if there are Refusals.
+	Refusals, Warnings, Notes []string
+}
+
+// Home is the node that has some data, or that will get it if IsNew is set.
+type Home struct {
+	Node  Node
+	IsNew bool `json:",omitempty"`
+}
+
+// PathSetting is an addition to the spec of a service that mounts Source.
+type PathSetting struct {
+	Source string
+	// List, unless empty, is the label that must list the path.
+	List skeplabel.PathList `json:",omitempty"`
+	// Create is set if the mount must create a missing directory.
+	Create bool `json:",omitempty"`
+}
