@@ -123,11 +123,6 @@ func (s *swarm) testLabeledDirectory(t *testing.T) {
 	dir := s.makeDirectory(t, "uploads")
 	s.createOn(t, s.n2, "uploads", dir+",type=bind", "--label", "skep.volume-policy=wait")
 	s.waitForCopies(t, dir, "n2 current")
-	s.update(t, "uploads", "--constraint-add", "node.hostname!=n2")
-	s.waitForReason(t, "uploads", dir+" on n2", "skep volume use "+dir)
-	out, _ := s.trySkepVolume("move", dir, "n3")
-	must(t, contains(out, "does not move the directory"))
-
 	s.update(t, "uploads", "--replicas", "0")
 	s.run(t, s.n3, "sh", "-c", "echo copied >"+dir+"/note")
 	s.retrySkepVolume(t, "use", dir+"/", "n3") // until the manager knows that the task has stopped

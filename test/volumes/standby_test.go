@@ -272,10 +272,11 @@ func TestImport_isWholeOrNothing(t *testing.T) {
 		out, _ := s.trySkepVolume("import", "data")
 		return contains(out, "cut or damaged")
 	})
+	s.run(t, s.n1, "mkdir", "-p", uploads+"/foreign")
 	before := checksums(t, s.n2.volumeDir("data"))
 	refused("head -c 9000000 data.tar | skep volume import data", "cut or damaged")
 	refused("LC_ALL=C sed s/precious/spurious/ data.tar | skep volume import data", "checksum is wrong")
-	refused("skep volume import "+uploads+" <data.tar", "has files there")
+	refused("skep volume import --node n1 "+uploads+" <data.tar", "has files there")
 	if !maps.Equal(checksums(t, s.n2.volumeDir("data")), before) || len(s.n2.stagedFiles("data")) > 0 {
 		t.Fatal("a refused import has left something")
 	}

@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,9 +26,19 @@ import (
 // anyName stands in the paths of operations that have their volumes in the query.
 const anyName = "volumes"
 
+// tokensQuery returns the parameters tokens and inner. Older nodes ignore inner, and copy its data all the same.
 func tokensQuery(tokens map[string]string) url.Values {
-	encoded, _ := json.Marshal(tokens) // it cannot fail
-	return url.Values{"tokens": {string(encoded)}}
+	names, outer, inner := slices.Collect(maps.Keys(tokens)), map[string]string{}, map[string]string{}
+	for name, token := range tokens {
+		if localvolume.Outermost(names, name) == name {
+			outer[name] = token
+		} else {
+			inner[name] = token
+		}
+	}
+	outerText, _ := json.Marshal(outer) // it cannot fail
+	innerText, _ := json.Marshal(inner)
+	return url.Values{"tokens": {string(outerText)}, "inner": {string(innerText)}}
 }
 
 // Export writes a tar archive of some volumes, which must have the given tokens. It calls begin once the node has its
@@ -62,7 +74,7 @@ func (n Node) Export(ctx context.Context, tokens map[string]string, begin func(v
 
 // Import replaces the data of a volume or a directory, and returns volumestatus.Imported.Older.
 func (n Node) Import(ctx context.Context, files Files) (older string, err error) {
-	query := url.Values{"name": {files.Volume}, "stack": {files.Stack}}
+	query := url.Values{"name": {files.Volume}, "stack": {files.Stack}, "aside": {strconv.FormatBool(files.SetsAside)}}
 	err = n.upload(ctx, newRequest(http.MethodPost, anyName, opImport, query), files, clientTimeout, &older)
 	return PlainText(older), err
 }
@@ -90,6 +102,7 @@ func RenewStandby(ctx context.Context, s *localvolume.Standby, from, to Node) (c
 // InstallStandby is localvolume.Standbys.InstallStandby for this node.
 func (n Node) InstallStandby(ctx context.Context, s *localvolume.Standby, asOlder bool) (at time.Time, err error) {
 	query := tokensQuery(s.Tokens)
+	query.Set("aside", "1") // the leader has checked the paths
 	query.Set("older", strconv.FormatBool(asOlder))
 	if err := n.callWithin(ctx, copyTimeout, newRequest(http.MethodPost, s.ID, opStandbyInstall, query), &at); err != nil {
 		return at, fmt.Errorf("cannot use the standby on node %s: %w", n.Name, explainUnsupported(err))

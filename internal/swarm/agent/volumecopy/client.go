@@ -46,7 +46,7 @@ type Node struct {
 
 // Inspect describes a volume or a directory. The node gives local data a token if it has none.
 func (n Node) Inspect(ctx context.Context, volume string) (localdata.Data, error) {
-	request := newRequest(http.MethodGet, volume, opInspect, nil)
+	request := newRequest(http.MethodGet, volume, opInspect, url.Values{})
 	if localvolume.IsDirectory(volume) {
 		request = newRequest(http.MethodGet, "directory", opInspect, url.Values{"path": {volume}})
 	}
@@ -112,6 +112,10 @@ func (n Node) Discard(ctx context.Context, volume, attempt string) error {
 func attemptQuery(attempt string) url.Values { return url.Values{"attempt": {attempt}} }
 
 func newRequest(method, volume, operation string, query url.Values) *http.Request {
+	if localvolume.IsDirectory(volume) {
+		query.Set("path", volume)
+		volume, operation = anyName, onPath+operation
+	}
 	path := Prefix + volume + "/" + operation
 	return &http.Request{
 		Method: method, URL: &url.URL{Scheme: "http", Host: "node", Path: path, RawQuery: query.Encode()},

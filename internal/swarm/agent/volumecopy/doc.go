@@ -1,4 +1,5 @@
-// Package volumecopy copies local volumes between the nodes of a swarm, and gives managers their tokens.
+// Package volumecopy copies volumes, directories and files between the nodes of a swarm, and gives managers their
+// tokens.
 //
 // Each node has a [Server], which works on the directories of its engine's volumes, and answers only managers. The
 // leader's [Copy] reads an archive from the source and passes it to the target, without interpreting it. The
@@ -26,13 +27,14 @@ import (
 const Prefix = "/skep/volume-data/"
 
 // The operations. Only opInspect and opUsage are a GET. Release 0.2.0 answers opInspect, opRetire, and all from
-// opFiles on with 501. The parameter tokens is a JSON map from the names of volumes to their tokens.
+// opFiles on with 501. The parameter tokens is a JSON map from the names of volumes to their tokens. The
+// parameter inner is the same for the paths inside of these. With aside=1, the files at a path may be set aside.
 const (
 	opInspect = "inspect" // ?path= for a directory, with any NAME; returns a localdata.Data
 	opRetire  = "retire"  // ?token=
 	opUsage   = "usage"   // ?limit=BYTES, or ?first=1 to stop at the first file; returns a Usage
 	opExport  = "export"  // ?attempt=&live=&continues=; returns a line with a header, and an archive; a failure is in errorTrailer
-	opStage   = "stage"   // ?attempt=&continues=; takes the result of opExport
+	opStage   = "stage"   // ?attempt=&continues=&expendable=; takes the result of opExport
 	opInstall = "install" // ?attempt=
 	opDiscard = "discard" // ?attempt=, or all attempts without it
 	opFiles   = "files"   // ?stack=&fill=; takes a tar archive, and returns the paths that were kept
@@ -47,6 +49,10 @@ const (
 	opStandbyInstall = "standby-install" // ?tokens=&older=; returns the time of the data
 	opStandbyRemove  = "standby-remove"
 )
+
+// onPath precedes an operation of a move if that is for the directory or file in the parameter path. Nodes without the
+// capability StackData answer it with 501.
+const onPath = "path-"
 
 const (
 	errorTrailer  = "Skep-Error"
@@ -81,6 +87,7 @@ type Usage struct {
 	Immovable          string
 	CannotReceive      string
 	UserMapping        string
+	Path               string
 }
 
 // header describes the volume of an archive.

@@ -17,9 +17,11 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
 	"golang.org/x/sys/unix"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/docker/taskfilter"
 	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -52,12 +54,15 @@ type storage struct {
 	mountPoints   []string
 }
 
-// volume is a volume of the local driver, or the place for it.
+// volume is a volume of the local driver, a directory or a file, or the place for one.
 type volume struct {
 	*storage
 	name   string
 	exists bool
 	labels map[string]string
+	// The other fields are empty for a volume of the engine. path is name without symbolic links, and nearest is its
+	// longest part that exists. cannotReceive is Usage.CannotReceive.
+	path, nearest, cannotReceive string
 }
 
 func (e localEngine) call(ctx context.Context, method, path string, query url.Values, in, out any) error {
@@ -146,8 +151,10 @@ func (s *storage) stagingAreas() ([]string, error) {
 	return areas, err
 }
 
-// space returns the free bytes of the volumes' file system, and how many of them a copy must leave.
-func (s *storage) space() (free, reserve int64, err error) { return spaceOf(s.volumes) }
+// space returns the free bytes of the volume's file system, and how many of them a copy must leave.
+func (v *volume) space() (free, reserve int64, err error) {
+	return spaceOf(cmp.Or(v.nearest, v.volumes))
+}
 
 // makeDir creates a directory if it is missing, and returns how many bytes a copy must leave free there.
 func makeDir(dir string) (reserve int64, err error) {
@@ -190,7 +197,7 @@ func (e localEngine) volume(ctx context.Context, name string) (*volume, error) {
 	return v, v.checkDirectory(found.Mountpoint)
 }
 
-func (v *volume) dataDir() string { return filepath.Join(v.volumes, v.name, "_data") }
+func (v *volume) dataDir() string { return cmp.Or(v.path, filepath.Join(v.volumes, v.name, "_data")) }
 
 // checkDirectory returns an error unless the volume is a plain directory at the usual place.
 func (v *volume) checkDirectory(mountpoint string) error {
@@ -225,19 +232,34 @@ func (e localEngine) create(ctx context.Context, v *volume, labels map[string]st
 }
 
 // checkUnused returns an error if a container that runs or is paused mounts a volume.
-func (e localEngine) checkUnused(ctx context.Context, name string) error {
-	filters, err := json.Marshal(map[string][]string{"volume": {name}})
-	if err != nil {
-		return err
+func (e localEngine) checkUnused(ctx context.Context, v *volume) error {
+	return e.checkContainers(ctx, v, true)
+}
+
+// checkContainers is checkUnused, with or without the containers of tasks. A mount of a part of a directory counts, but
+// none of its parents: tools that manage a machine mount all of it.
+func (e localEngine) checkContainers(ctx context.Context, v *volume, withTasks bool) error {
+	query := url.Values{}
+	if v.path == "" {
+		filters, _ := json.Marshal(map[string][]string{"volume": {v.name}}) // it cannot fail
+		query.Set("filters", string(filters))
 	}
-	var running []struct{ Names []string }
-	err = e.call(ctx, http.MethodGet, "/containers/json", url.Values{"filters": {string(filters)}}, nil, &running)
-	if err != nil {
+	var running []struct {
+		Names  []string
+		Labels map[string]string
+		Mounts []container.MountPoint
+	}
+	if err := e.call(ctx, http.MethodGet, "/containers/json", query, nil, &running); err != nil {
 		return engineError(err)
 	}
-	if len(running) == 0 {
-		return nil
+	isPart := func(m container.MountPoint) bool { return isWithin(m.Source, v.name) || isWithin(m.Source, v.path) }
+	for _, c := range running {
+		_, isTask := c.Labels[taskfilter.Label]
+		mountsIt := v.path == "" || slices.ContainsFunc(c.Mounts, isPart)
+		if mountsIt && (withTasks || !isTask) {
+			name := strings.TrimPrefix(strings.Join(c.Names, ", "), "/")
+			return errdefs.ErrConflict.WithMessage("container " + name + " runs with the volume; stop it first")
+		}
 	}
-	container := strings.TrimPrefix(strings.Join(running[0].Names, ", "), "/")
-	return errdefs.ErrConflict.WithMessage("container " + container + " runs with the volume; stop it first")
+	return nil
 }

@@ -64,7 +64,7 @@ func (s *Server) fill(ctx context.Context, v *volume, dir string, labels map[str
 	if err != nil {
 		return err
 	}
-	if err := s.engine.checkUnused(ctx, v.name); err != nil {
+	if err := s.engine.checkUnused(ctx, v); err != nil {
 		return err
 	}
 	if err := unix.Rename(filepath.Join(dir, archive.TreeName), v.dataDir()); err != nil {

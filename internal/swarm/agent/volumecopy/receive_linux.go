@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -80,6 +81,7 @@ func (s *Server) stage(w http.ResponseWriter, r *http.Request, name, attempt str
 	}
 	err = receive(ctx, bufio.NewReaderSize(body, maxHeader), name, attempt)
 	if err == nil {
+		s.staging.get(name).expendable, _ = strconv.ParseInt(r.URL.Query().Get("expendable"), 10, 64) // none by default
 		return nil
 	}
 	s.log.Warn("receiving a volume failed", "volume", name, "err", err)
@@ -110,16 +112,11 @@ func (s *Server) receive(ctx context.Context, stream *bufio.Reader, name, attemp
 	if err := v.checkUserMapping(source.UserMapping); err != nil {
 		return err
 	}
-	if v.hasOwnMount() { // the staging area is in the volume's directory
-		if _, err := s.engine.create(ctx, v, source.Labels); err != nil {
-			return err
-		}
-	}
 	_, reserve, err := v.space()
 	if err != nil {
 		return err
 	}
-	data, err := s.staging.create(v.stagingArea(name), name, attempt)
+	data, err := s.stageFor(ctx, v, attempt, source.Labels)
 	if err != nil {
 		return err
 	}
@@ -128,6 +125,23 @@ func (s *Server) receive(ctx context.Context, stream *bufio.Reader, name, attemp
 	}
 	data.labels, data.complete = source.Labels, !source.Live
 	return nil
+}
+
+// stageFor makes an empty staging directory on the file system of a volume. labels are for a new volume.
+func (s *Server) stageFor(ctx context.Context, v *volume, attempt string, labels map[string]string) (*stagedData, error) {
+	if v.cannotReceive != "" {
+		return nil, immovableError(v.cannotReceive)
+	}
+	if v.path == "" && v.hasOwnMount() { // the staging area is in the volume's directory
+		if _, err := s.engine.create(ctx, v, labels); err != nil {
+			return nil, err
+		}
+	}
+	data, err := s.staging.create(v.stagingArea(v.name), v.name, attempt)
+	if err == nil && v.path != "" {
+		err = stageBeside(v.path, data.dir)
+	}
+	return data, err
 }
 
 var errGone = errdefs.ErrConflict.WithMessage("the copied data is gone; its skep daemon may have restarted")
@@ -170,6 +184,13 @@ func (s *Server) install(ctx context.Context, name, attempt string) error {
 	if err != nil {
 		return err
 	}
+	// From here on, the directory may have the volume's former contents, which must never be installed.
+	defer s.staging.garbage.Notify()
+	defer s.staging.drop(name)
+	if v.path != "" {
+		_, err := v.replacePath(ctx, data.dir, data.expendable)
+		return err
+	}
 	v, err = s.engine.create(ctx, v, data.labels)
 	if err != nil {
 		return err
@@ -179,9 +200,6 @@ func (s *Server) install(ctx context.Context, name, attempt string) error {
 		return err
 	}
 	tree := filepath.Join(data.dir, archive.TreeName)
-	// From here on, the directory may have the volume's former contents, which must never be installed.
-	defer s.staging.garbage.Notify()
-	defer s.staging.drop(name)
 	return s.swap(ctx, v, tree)
 }
 
@@ -191,7 +209,7 @@ func (s *Server) swap(ctx context.Context, v *volume, tree string) error {
 		return err
 	}
 	// A container that has started meanwhile may have mounted the former contents.
-	if err := s.engine.checkUnused(context.WithoutCancel(ctx), v.name); err != nil {
+	if err := s.engine.checkUnused(context.WithoutCancel(ctx), v); err != nil {
 		return errors.Join(err, exchange(tree, v.dataDir()))
 	}
 	// The engine syncs its database, but not the directories of a new volume.

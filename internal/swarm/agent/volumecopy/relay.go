@@ -26,6 +26,7 @@ func Copy(ctx context.Context, volume string, from, to Node, pass localvolume.Pa
 	query := attemptQuery(pass.Attempt)
 	query.Set("live", strconv.FormatBool(pass.Live))
 	query.Set("continues", strconv.FormatBool(pass.Continues))
+	query.Set("expendable", strconv.FormatInt(pass.Expendable, 10))
 	r := &relay{volume: volume, from: from, to: to, progress: progress, patience: workTimeout}
 	return r.run(ctx, newRequest(http.MethodPost, volume, opExport, query), newRequest(http.MethodPost, volume, opStage, query))
 }

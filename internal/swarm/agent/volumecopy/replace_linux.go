@@ -1,15 +1,10 @@
 package volumecopy
 
 import (
-	"cmp"
 	"context"
 	"net/http"
-	"os"
 	"path/filepath"
-	"slices"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
@@ -19,7 +14,7 @@ import (
 )
 
 // replacement is new data for a volume or a directory, from an import or a standby. It deletes nothing: the former data
-// of a volume becomes another volume, and a directory must have none.
+// of a volume becomes another volume, and that of a path is renamed.
 type replacement struct {
 	*Server
 	archive.Destination
@@ -36,7 +31,8 @@ func (s *Server) importTar(w http.ResponseWriter, r *http.Request) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
-	next, err := s.prepareReplacement(ctx, name, stackLabel(map[string]string{swarmv1.LabelStack: r.URL.Query().Get("stack")}))
+	labels := stackLabel(map[string]string{swarmv1.LabelStack: r.URL.Query().Get("stack")})
+	next, err := s.prepareReplacement(ctx, name, labels, dockerapi.Bool(r, "aside"))
 	if err != nil {
 		return err
 	}
@@ -60,75 +56,54 @@ func stackLabel(labels map[string]string) map[string]string {
 }
 
 // prepareReplacement makes an empty directory for the new data, on the right file system. labels are for a new volume.
-func (s *Server) prepareReplacement(ctx context.Context, name string, labels map[string]string) (*replacement, error) {
-	in, err := s.findStorage(ctx)
-	if err != nil {
-		return nil, err
-	}
+// setsAside is Files.SetsAside.
+func (s *Server) prepareReplacement(
+	ctx context.Context, name string, labels map[string]string, setsAside bool,
+) (*replacement, error) {
 	end, err := s.staging.begin(ctx, name, operation{}, func(string) bool { return false })
 	if err != nil {
 		return nil, err
 	}
-	next := &replacement{Server: s, Destination: archive.Destination{Owner: in.owner()}, name: name, labels: labels}
+	next := &replacement{Server: s, name: name, labels: labels}
 	next.cleanUp = func() {
-		_ = os.RemoveAll(next.Dir) // or else the next attempt or sweep does
+		_ = removeStaged(next.Dir) // or else the next attempt or sweep does
 		s.staging.drop(name)
 		end()
 	}
-	if localvolume.IsDirectory(name) {
-		err = next.prepareDirectory(ctx, in)
-	} else {
-		err = next.prepareVolume(ctx)
-	}
-	if err == nil {
-		next.Reserve, err = makeDir(next.Dir)
-	}
-	if err != nil {
+	if err = next.prepare(ctx, setsAside); err != nil {
 		next.cleanUp()
 	}
 	return next, err
 }
 
-func (r *replacement) prepareDirectory(ctx context.Context, in *storage) error {
-	resolved, _ := filepath.EvalSymlinks(r.name) // empty if the directory is missing
-	r.Volume = cmp.Or(resolved, r.name)
-	switch data, err := r.machine.Directory(ctx, r.name); {
-	case err != nil:
-		return immovableError(err.Error())
-	case !data.Empty:
-		return immovableError("the directory " + r.name + " has files there; move it away first")
-	case slices.Contains(in.mountPoints, r.Volume):
-		return immovableError(r.name + " is a mount point, which cannot be filled in one step; mount its disk " +
-			"elsewhere, and make the path a link to an empty directory on it")
-	}
-	r.Dir = r.Volume + "." + stagingName
-	return os.RemoveAll(r.Dir)
-}
-
-func (r *replacement) prepareVolume(ctx context.Context) error {
+func (r *replacement) prepare(ctx context.Context, setsAside bool) error {
 	v, err := r.findUnused(ctx, r.name)
-	if err == nil && v.hasOwnMount() { // the staging area is in the volume's directory
-		v, err = r.engine.create(ctx, v, r.labels)
-	}
 	if err != nil {
 		return err
 	}
-	data, err := r.staging.create(v.stagingArea(r.name), r.name, "")
-	r.Dir, r.Volume = data.dir, v.dataDir()
+	if former, _ := localdata.Examine(v.dataDir()); v.path != "" && !former.Empty && !setsAside {
+		return immovableError(r.name + " has files there that are no known copy of this data; move it away first")
+	}
+	data, err := r.stageFor(ctx, v, "", r.labels)
+	if err != nil {
+		return err
+	}
+	r.Dir, r.Volume, r.Owner = data.dir, v.dataDir(), v.owner()
+	_, r.Reserve, err = v.space()
 	return err
 }
 
 func (r *replacement) tree() string { return filepath.Join(r.Dir, archive.TreeName) }
 
-// commit installs the staged tree, and returns the name of the volume with the former data, or "". The volume keeps its
+// commit installs the staged tree, and returns the volume or path with the former data, or "". A volume keeps its
 // token, so its record is right before and after the one system call that changes it.
 func (r *replacement) commit(ctx context.Context) (older string, err error) {
-	if localvolume.IsDirectory(r.name) {
-		return "", cmp.Or(unix.Rename(r.tree(), r.Volume), syncDirs(filepath.Dir(r.Volume)))
-	}
 	v, err := r.findUnused(ctx, r.name)
 	if err != nil {
 		return "", err
+	}
+	if v.path != "" {
+		return v.replacePath(ctx, r.Dir, 0)
 	}
 	if former, _ := localdata.Examine(v.dataDir()); former.Empty {
 		return "", r.fill(ctx, v, r.Dir, r.labels)

@@ -127,8 +127,8 @@ func (s *snapshot) continueFrom(indexes, base, next string) (found string, err e
 // export responds with one pass of a move.
 func (s *Server) export(w http.ResponseWriter, r *http.Request, name string) error {
 	ctx, isLive := r.Context(), dockerapi.Bool(r, "live")
-	checkUnused := func() error { return s.engine.checkUnused(ctx, name) }
 	v, err := s.find(ctx, name)
+	checkUnused := func() error { return s.engine.checkUnused(ctx, v) }
 	if err == nil && !isLive {
 		err = checkUnused()
 	}

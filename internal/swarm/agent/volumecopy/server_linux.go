@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -98,6 +99,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	name, operation, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, Prefix), "/")
+	operation, isForPath := strings.CutPrefix(operation, onPath)
+	if isForPath && slices.Contains([]string{opUsage, opExport, opStage, opInstall, opDiscard}, operation) {
+		name = r.URL.Query().Get("path")
+	}
 	if err := checkName(name); err != nil {
 		return err
 	}
@@ -183,6 +188,9 @@ func (s *Server) find(ctx context.Context, name string) (*volume, error) {
 	if s.unreadable != "" {
 		return nil, immovableError(s.unreadable)
 	}
+	if localvolume.IsDirectory(name) {
+		return s.findPath(ctx, name)
+	}
 	return s.engine.volume(ctx, name)
 }
 
@@ -192,7 +200,7 @@ func (s *Server) findUnused(ctx context.Context, name string) (*volume, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v, s.engine.checkUnused(ctx, name)
+	return v, s.engine.checkUnused(ctx, v)
 }
 
 func (s *Server) usage(w http.ResponseWriter, r *http.Request, name string) error {
@@ -203,10 +211,16 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, name string) erro
 	if err != nil {
 		return err
 	}
-	usage := Usage{Exists: v.exists, Measured: true, UserMapping: cmp.Or(v.userMapping, "off")}
-	if !s.writable {
+	usage := Usage{Exists: v.exists, Measured: true, UserMapping: cmp.Or(v.userMapping, "off"), Path: v.path}
+	switch {
+	case !s.writable:
 		usage.Immovable = "its skep daemon does not have --engine-api full"
-	} else if v.lacksExchange() {
+	case v.path != "":
+		usage.CannotReceive = v.cannotReceive
+		if err := s.engine.checkContainers(r.Context(), v, false); err != nil {
+			usage.Immovable = err.Error()
+		}
+	case v.lacksExchange():
 		usage.CannotReceive = "its file system cannot exchange directories (RENAME_EXCHANGE), like ZFS before 2.2"
 	}
 	free, reserve, err := v.space()

@@ -3,6 +3,7 @@ package volumecopy
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -25,8 +26,8 @@ import (
 type snapshot struct {
 	*Server
 	storage *storage
-	tokens  map[string]string
-	names   []string // sorted
+	tokens  map[string]string // also of the paths inside of names
+	names   []string          // sorted
 	labels  []map[string]string
 	senders []*archive.Sender
 }
@@ -41,6 +42,7 @@ func (s *Server) newSnapshot(r *http.Request) (_ *snapshot, err error) {
 		return nil, err
 	}
 	snap.names = slices.Sorted(maps.Keys(snap.tokens))
+	_ = json.Unmarshal([]byte(r.URL.Query().Get("inner")), &snap.tokens) // it adds entries; older managers send none
 	if err := snap.checkTokens(r.Context()); err != nil {
 		return nil, err
 	}
@@ -65,16 +67,13 @@ func (s *snapshot) add(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if isWithin(s.storage.root, root) {
-		return immovableError(name + " contains the engine's own directory")
-	}
-	for _, point := range s.storage.mountPoints {
-		if point != root && isWithin(point, root) {
-			return immovableError("another file system is mounted at " + point)
+	for inner := range s.tokens {
+		if resolved, _ := filepath.EvalSymlinks(inner); localvolume.IsInside(inner, name) && !isWithin(resolved, root) {
+			return immovableError(localvolume.ElsewhereError(inner).Error())
 		}
 	}
 	s.labels, s.senders = append(s.labels, labels), append(s.senders, &archive.Sender{Root: root})
-	return nil
+	return s.storage.checkTree(name, root)
 }
 
 // checkTokens returns an error if this node lacks the data that the manager means.
@@ -84,7 +83,8 @@ func (s *snapshot) checkTokens(ctx context.Context) error {
 		if err != nil {
 			return errors.New(err.Error()) // without a kind, which would be taken for a missing operation
 		}
-		if !data.KeepsData || (token != "" && data.Token != token) {
+		isLocal := data.KeepsData || data.Token == localvolume.FileToken
+		if !isLocal || (token != "" && data.Token != token) {
 			return immovableError(name + " has vanished, or is no longer the same copy")
 		}
 	}

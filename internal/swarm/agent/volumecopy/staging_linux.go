@@ -42,6 +42,8 @@ type stagedData struct {
 	attempt  string
 	labels   map[string]string
 	complete bool
+	// expendable is localvolume.Pass.Expendable.
+	expendable int64
 }
 
 func newStaging() *staging {
@@ -160,7 +162,7 @@ func (s *staging) sweep(in *storage) error {
 		}
 		for _, entry := range entries {
 			if dir := filepath.Join(area, entry.Name()); !s.needs(dir) {
-				failures = append(failures, os.RemoveAll(dir))
+				failures = append(failures, removeStaged(dir))
 			}
 		}
 	}

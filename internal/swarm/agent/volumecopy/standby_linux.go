@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
@@ -88,7 +89,7 @@ func (s *Server) serveStandby(w http.ResponseWriter, r *http.Request, id, operat
 	case opStandbyBase:
 		answer = b.base()
 	case opStandbyInstall:
-		answer, err = b.install(ctx, dockerapi.Bool(r, "older"))
+		answer, err = b.install(ctx, dockerapi.Bool(r, "older"), dockerapi.Bool(r, "aside"))
 	default:
 		body := newRequestBody(ctx, w, r, leaderTimeout)
 		defer context.AfterFunc(ctx, body.interrupt)()
@@ -238,40 +239,59 @@ func treeOf(copyDir string, i int) string {
 	return filepath.Join(numbered(copyDir, i), archive.TreeName)
 }
 
+// locate returns the index of the tree that has the data of a name, or -1, and the path of that data within a copy. It
+// follows no link, because another node has written the tree.
+func (b standby) locate(m manifest, name string) (i int, path string) {
+	outer := localvolume.Outermost(m.Volumes, name)
+	i = slices.Index(m.Volumes, outer)
+	path = treeOf("", i) + strings.TrimPrefix(name, outer)
+	top, _ := filepath.EvalSymlinks(b.current)
+	if resolved, _ := filepath.EvalSymlinks(filepath.Join(top, path)); resolved != filepath.Join(top, path) {
+		return -1, ""
+	}
+	return i, path
+}
+
 // install is localvolume.Standbys.InstallStandby. It uses up the spare, and stages all volumes before it replaces any.
-func (b standby) install(ctx context.Context, asOlder bool) (time.Time, error) {
+func (b standby) install(ctx context.Context, asOlder, setsAside bool) (time.Time, error) {
 	m := readManifest(b.current)
 	hasSpare := readManifest(b.spare).Generation == m.Generation
-	replacements := map[int]*replacement{}
+	replacements := map[*replacement]string{} // with the path of the data in a copy
 	for _, name := range b.names {
-		i := slices.Index(m.Volumes, name)
+		i, tree := b.locate(m, name)
 		if i < 0 && asOlder {
 			continue
 		}
 		if i < 0 {
 			return m.Time, immovableError("it has no complete copy of " + name + " in " + b.dir)
 		}
+		for j, inner := range m.Volumes { // only the rounds of older leaders have a tree for an inner path
+			if found, _ := b.locate(m, inner); found < 0 && localvolume.IsInside(inner, name) {
+				return m.Time, immovableError(inner + " was a link; import its data by hand from " + treeOf(b.current, j))
+			}
+		}
 		labels := m.Labels[i]
 		if asOlder {
 			name, labels = localvolume.OlderName(name, m.Time), stackLabel(labels)
 		}
-		next, err := b.prepareReplacement(ctx, name, labels)
+		next, err := b.prepareReplacement(ctx, name, labels, setsAside)
 		if err != nil {
 			return m.Time, err
 		}
 		defer next.cleanUp()
-		replacements[i] = next
+		replacements[next] = tree
 	}
 	err := b.invalidateSpare()
 	if !hasSpare {
 		err = b.removeSpare()
 	}
-	for i, next := range replacements {
-		if err == nil && os.Rename(treeOf(b.spare, i), next.tree()) != nil {
-			err = archive.Clone(ctx, treeOf(b.current, i), next.Dir, next.Reserve)
+	for next, tree := range replacements {
+		isWhole := strings.Count(tree, "/") == 1
+		if err == nil && (!isWhole || os.Rename(filepath.Join(b.spare, tree), next.tree()) != nil) {
+			err = archive.Clone(ctx, filepath.Join(b.current, tree), next.Dir, next.Reserve)
 		}
 	}
-	for _, next := range replacements {
+	for next := range replacements {
 		if err == nil {
 			_, err = next.commit(ctx)
 		}

@@ -202,15 +202,12 @@ func (v *volumes) IsEmpty(ctx context.Context, node, volume string) (bool, error
 
 // Usage implements localvolume.Engines.
 func (v *volumes) Usage(ctx context.Context, node, volume string, limit int64) (localvolume.Usage, error) {
-	if localvolume.IsDirectory(volume) {
-		return localvolume.Usage{}, errdefs.ErrNotImplemented.WithMessage("skep does not measure directories")
-	}
 	u, err := v.measure(ctx, node, volume, func(ctx context.Context) (volumecopy.Usage, error) {
 		return v.serverOf(node).Usage(ctx, volume, limit)
 	})
 	usage := localvolume.Usage{
 		Exists: u.Exists, Bytes: max(u.Bytes, 0), Files: u.Files, LastChange: u.LastChange, Free: u.Free,
-		UserMapping: u.UserMapping,
+		UserMapping: u.UserMapping, Path: u.Path,
 	}
 	if u.CannotReceive != "" {
 		usage.CannotReceive = fmt.Sprintf("node %s cannot receive volume %s: %s", v.nameOf(node), volume, u.CannotReceive)
@@ -231,7 +228,7 @@ func (v *volumes) measure(
 		if errors.Is(err, volumecopy.ErrUnsupported) {
 			usage, err = volumecopy.Usage{Immovable: volumecopy.ErrUnsupported.Error()}, nil
 		}
-		if err == nil && !usage.Measured {
+		if err == nil && !usage.Measured && !localvolume.IsDirectory(volume) {
 			usage.Exists, usage.Bytes, err = v.reportedSize(ctx, node, volume)
 		}
 		return err

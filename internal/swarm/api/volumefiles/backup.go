@@ -110,7 +110,7 @@ func (s Router) importTar(w http.ResponseWriter, r *http.Request, vars map[strin
 		if record.Node.ID != to.ID {
 			result.FormerHome = record.Node.String()
 		}
-		files.Stack = cmp.Or(files.Stack, record.Stack)
+		files.Stack, files.SetsAside = cmp.Or(files.Stack, record.Stack), record.KnowsDataOn(to.ID)
 		err = s.Engines.OnNode(ctx, to.ID, func(ctx context.Context, n volumecopy.Node) (err error) {
 			result.Older, err = n.Import(ctx, files)
 			return err

@@ -23,7 +23,7 @@ func isClaimable(r *localvolume.Record) bool {
 func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
 	service, nodeID := tx.Services.Get(t.GetServiceId()), t.GetNodeId()
 	notes := extension.NotesOf(t)
-	notes.Homes, notes.LeftNode = "", ""
+	notes.Homes, notes.NewPaths, notes.LeftNode = "", "", ""
 	var existing []string
 	for _, m := range localvolume.MountsOf(service, t) {
 		notes.SoleWriter = notes.SoleWriter || m.SoleWriter()
@@ -42,6 +42,9 @@ func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
 		}
 		if r != nil && !r.Created && r.Node.ID == nodeID {
 			r.Claimant, changed = t.GetId(), true
+			if r.StartsEmpty {
+				notes.NewPaths = notes.NewPaths.With(m.Name, "")
+			}
 		}
 		if changed {
 			if err := Put(tx, r); err != nil {

@@ -1,9 +1,12 @@
 package volumes
 
 import (
+	"cmp"
+	"context"
 	"slices"
 
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
@@ -27,4 +30,29 @@ func Replace(tx *store.Tx, old, next *localvolume.Record) error {
 		}
 	}
 	return Put(tx, next)
+}
+
+// CheckStandbyPaths returns the reason why a failover could not put the directories and files of a standby at their
+// paths now, or nil.
+func CheckStandbyPaths(ctx context.Context, v *store.View, engines localvolume.Engines, s *localvolume.Standby) error {
+	isUpgraded := extension.CapabilitiesOf(v.Nodes.Get(s.Node.ID).GetDescription()).StackData
+	for _, name := range s.Volumes() {
+		if !localvolume.IsDirectory(name) || localvolume.Outermost(s.Volumes(), name) != name {
+			continue
+		}
+		isEmpty, emptyErr := engines.IsEmpty(ctx, s.Node.ID, name)
+		usage, err := engines.Usage(ctx, s.Node.ID, name, 1)
+		maySetAside := isUpgraded && (s.Installing || Get(v, name).KnowsDataOn(s.Node.ID))
+		switch obstacle := cmp.Or(usage.Immovable, usage.CannotReceive); {
+		case emptyErr != nil, err != nil:
+			return cmp.Or(emptyErr, err)
+		case isUpgraded && obstacle != "":
+			return unmet("no failover is possible: %s", obstacle)
+		case !isUpgraded && s.Tokens[name] == localvolume.FileToken:
+			return unmet("no failover is possible: skep on %s is too old for the single file %s; upgrade it", s.Node, name)
+		case !isEmpty && !maySetAside:
+			return unmet("no failover is possible: node %s has other files at %s; move them away", s.Node, name)
+		}
+	}
+	return nil
 }

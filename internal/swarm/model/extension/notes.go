@@ -53,6 +53,8 @@ type TaskNotes struct {
 	ExistingVolumes string
 	// Homes has the volumes and directories that bind the task to its node.
 	Homes Tokens
+	// NewPaths has the directories that were given up, which the node creates. They have no tokens.
+	NewPaths Tokens
 	// Anonymous maps targets to the names of the anonymous volumes that outlive the task.
 	Anonymous Tokens
 	// AwayFromHome is set if new anonymous volumes of the task belong on another node. The task's node then reports
@@ -108,6 +110,7 @@ const (
 	indexEarlyEnds    = "skep.vain"
 	indexSoleWriter   = "skep.writer"
 	indexVolumes      = "skep.volumes"
+	indexNewPaths     = "skep.new-paths"
 	indexHomes        = "skep.homes"
 	indexAnonymous    = "skep.anonymous"
 	indexDrainedNode  = "skep.drained"
@@ -170,6 +173,8 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 		n.SoleWriter = true
 	case indexVolumes:
 		n.ExistingVolumes = e.GetVal()
+	case indexNewPaths:
+		n.NewPaths = Tokens(e.GetVal())
 	case indexHomes:
 		n.Homes = Tokens(e.GetVal())
 	case indexAnonymous:
@@ -220,6 +225,7 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 	add(n.UpdateFailed, indexUpdateFailed, "failed")
 	add(n.SoleWriter, indexSoleWriter, "yes")
 	add(n.ExistingVolumes != "", indexVolumes, n.ExistingVolumes)
+	add(n.NewPaths != "", indexNewPaths, string(n.NewPaths))
 	add(n.Homes != "", indexHomes, string(n.Homes))
 	add(n.Anonymous != "", indexAnonymous, string(n.Anonymous))
 	add(n.DrainedNode != "", indexDrainedNode, n.DrainedNode)

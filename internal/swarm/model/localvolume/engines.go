@@ -53,6 +53,9 @@ type Pass struct {
 	Live bool
 	// Continues sends only what has changed since the previous pass.
 	Continues bool
+	// Expendable is Copy.LastChange of what an earlier move has left on the target, or zero. Install deletes the files
+	// at a path only if they still match it. It keeps all others under an OlderPath.
+	Expendable int64
 }
 
 // RepeatLivePass calls pass, which returns the bytes that it has sent, until little is left for the last pass.
@@ -127,6 +130,8 @@ type Usage struct {
 	CannotReceive string
 	// UserMapping is the engine's userns-remap, "off", or empty if the node does not tell.
 	UserMapping string
+	// Path is where a directory or a file is, without symbolic links. It is empty for a volume.
+	Path string
 }
 
 // TargetError is a failure of a move that is due to its target.

@@ -35,6 +35,8 @@ type Record struct {
 	// Reserved is set if a deploy has chosen Node for a directory that does not exist yet. The home then stays even if
 	// no task starts there.
 	Reserved bool `json:"reserved,omitempty"`
+	// StartsEmpty is set if a directory was given up, until it exists again. The next task's node creates a data path.
+	StartsEmpty bool `json:"startsEmpty,omitempty"`
 	// Token is Facts.Token of the current data. While it is empty, the data is known only by its name.
 	Token string `json:"token,omitempty"`
 	// Writer is a container that is no task, and has written to the data since before a service did. Writers wait.
@@ -190,6 +192,14 @@ func (r *Record) CopyOn(nodeID string) *Copy {
 	return r.findCopy(func(c Copy) bool { return c.Node.ID == nodeID })
 }
 
+// KnowsDataOn reports whether a node has the current or an older copy of the data. r may be nil.
+func (r *Record) KnowsDataOn(nodeID string) bool {
+	if c := r.CopyOn(nodeID); c != nil {
+		return c.Origin != Separate
+	}
+	return r != nil && r.Node.ID == nodeID
+}
+
 // SeparateCopy returns the Separate copy of a service, or nil.
 func (r *Record) SeparateCopy(service string) *Copy {
 	return r.findCopy(func(c Copy) bool { return c.Origin == Separate && c.Service == service })
@@ -247,7 +257,7 @@ func (r *Record) AddFound(on Node, now time.Time) {
 func (r *Record) reset(state State) {
 	*r = Record{
 		Name: r.Name, State: state, Owner: r.Owner, Stack: r.Stack, Target: r.Target,
-		Copies: r.Copies, Move: r.Move, LastMove: r.LastMove,
+		Copies: r.Copies, Move: r.Move, LastMove: r.LastMove, StartsEmpty: r.StartsEmpty,
 	}
 }
 
@@ -261,7 +271,7 @@ func (r *Record) SetOwner(s *swarmv1.Service, target string) {
 func (r *Record) Place(on Node, created bool) {
 	r.reset(Placed)
 	r.Copies = slices.DeleteFunc(r.Copies, func(c Copy) bool { return c.Node.ID == on.ID })
-	r.Node, r.Created = on, created
+	r.Node, r.Created, r.StartsEmpty = on, created, r.StartsEmpty && !created
 }
 
 // Unplace leaves the volume without a home. Moved copies become Abandoned, because the next current copy will not have
@@ -278,6 +288,9 @@ func (r *Record) Unplace() {
 
 // GiveUp marks the current copy as abandoned.
 func (r *Record) GiveUp(now time.Time) {
+	if r.State != GivenUp {
+		r.StartsEmpty = IsDirectory(r.Name) && r.Token != FileToken
+	}
 	if r.Node.ID != "" {
 		r.AddCopy(Copy{Node: r.Node, Origin: Abandoned, Since: now, Token: r.Token})
 	}

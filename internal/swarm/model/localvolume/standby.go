@@ -29,8 +29,10 @@ type Standby struct {
 	Unfit time.Time `json:"unfit,omitzero"`
 	// Images identifies the images that Node was last asked to get.
 	Images string `json:"images,omitempty"`
-	// ImageError says why Node lacks one of them.
+	// ImageError says why Node lacks one of them, or cannot put a directory at its path.
 	ImageError string `json:"imageError,omitempty"`
+	// Installing is set once a failover has begun, until the next round. The files at its paths on Node are its own.
+	Installing bool `json:"installing,omitempty"`
 }
 
 // Volumes returns the names of the volumes, sorted.
@@ -56,7 +58,8 @@ type Standbys interface {
 	// node keeps its previous copy until the new one is complete and on disk.
 	RenewStandby(ctx context.Context, s *Standby, home string) (RoundCost, error)
 	// InstallStandby puts the data into the volumes on s.Node, and returns its time. Data that is there stays under an
-	// OlderName. With asOlder, the standby's own data gets such names instead. The standby itself stays.
+	// OlderName or an OlderPath.
+	// With asOlder, the standby's own data gets such names instead. The standby itself stays.
 	InstallStandby(ctx context.Context, s *Standby, asOlder bool) (time.Time, error)
 	// RemoveStandby removes the files of s, if there are any.
 	RemoveStandby(ctx context.Context, s *Standby) error
@@ -74,7 +77,12 @@ func OlderName(name string, at time.Time) string {
 	if IsDirectory(name) {
 		name = "directory" + notInNames.ReplaceAllString(name, "-")
 	}
-	return fmt.Sprintf("%.200s%s%s", name, olderInfix, at.UTC().Format(olderLayout))
+	return OlderPath(fmt.Sprintf("%.200s", name), at)
+}
+
+// OlderPath returns the path beside a directory or a file that keeps what it had at some time.
+func OlderPath(path string, at time.Time) string {
+	return path + olderInfix + at.UTC().Format(olderLayout)
 }
 
 // OlderSince returns the time in an OlderName, or zero for another name.

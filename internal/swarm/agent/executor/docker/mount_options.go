@@ -20,13 +20,14 @@ import (
 // no engine creates a directory that has had data.
 func (e *Executor) applyMountOptions(ctx context.Context, t *swarmv1.Task, mounts []mount.Mount) error {
 	for i, m := range mounts {
+		source := path.Clean(m.Source)
+		_, isNew := extension.NotesOf(t).NewPaths.Of(source)
 		creates := m.BindOptions != nil && m.BindOptions.CreateMountpoint
 		hasSubpath := m.VolumeOptions != nil && m.VolumeOptions.Subpath != ""
-		if !creates && !hasSubpath {
+		if !creates && !isNew && !hasSubpath {
 			continue
 		}
 		ping, err := e.engine.api().Ping(ctx, client.PingOptions{})
-		source := path.Clean(m.Source)
 		switch token, _ := extension.NotesOf(t).Homes.Of(source); {
 		case err != nil:
 			return engineError(ctx, err)
@@ -36,7 +37,7 @@ func (e *Executor) applyMountOptions(ctx context.Context, t *swarmv1.Task, mount
 		case creates && token != "":
 			mounts[i].BindOptions = new(*m.BindOptions)
 			mounts[i].BindOptions.CreateMountpoint = false
-		case creates && versions.LessThan(ping.APIVersion, "1.42"):
+		case isNew, creates && versions.LessThan(ping.APIVersion, "1.42"):
 			if data, err := e.machine.Directory(ctx, source); err != nil || data.Exists {
 				continue // if skep does not see the engine's files, the engine reports a missing path
 			}

@@ -73,7 +73,7 @@ func (p *pass) run(ctx context.Context) (err error) {
 		return err
 	}
 	p.old.decoder = newDecoder(p.old.file)
-	root, err := open(file{unix.AT_FDCWD, p.Root, notOpen}, &unix.Stat_t{Mode: unix.S_IFDIR}, p.buf)
+	root, err := openRoot(p.Root, p.buf)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ const timeTick = 2 * time.Second
 // Sender sends a tree in passes. Each pass is one stream, with the changes since the previous one. After an error, the
 // Sender must not be used again.
 type Sender struct {
-	// Root is the tree. Work is a directory for the Sender alone, in which it leaves Reserve bytes free.
+	// Root is the tree, or a regular file. Work is a directory for the Sender alone, in which it leaves Reserve bytes free.
 	Root, Work string
 	Reserve    int64
 	// Receiver is the directory of Extract if that is on this machine, or empty. It gets reflinks of large files.
@@ -40,17 +40,20 @@ type Sender struct {
 // all files.
 func (s *Sender) Flush() error {
 	began := time.Now()
-	return inDir(file{dir: unix.AT_FDCWD, name: s.Root}, func(fd int) error {
-		var fs unix.Statfs_t
-		if err := errors.Join(unix.Syncfs(fd), unix.Fstatfs(fd, &fs)); err != nil {
-			return err
-		}
-		switch uint32(fs.Type) {
-		case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC:
-			s.settled = began.Add(-timeTick).UnixNano()
-		}
-		return nil
-	})
+	root, err := openRoot(s.Root, make([]byte, bufferSize))
+	if err != nil {
+		return err
+	}
+	defer root.close()
+	var fs unix.Statfs_t
+	if err := errors.Join(unix.Syncfs(root.fd), unix.Fstatfs(root.fd, &fs)); err != nil {
+		return err
+	}
+	switch uint32(fs.Type) {
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC:
+		s.settled = began.Add(-timeTick).UnixNano()
+	}
+	return nil
 }
 
 // SendLive makes a pass while programs write to the tree, and returns its size in bytes. Its result is not consistent.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,7 +23,11 @@ type walker struct {
 // direntBuffer is the size of reads from a directory, in bytes.
 const direntBuffer = 8 << 10
 
+// walk visits a tree. A regular file counts as the only entry of one.
 func (w *walker) walk(ctx context.Context, root string) error {
+	if info, err := os.Lstat(root); err == nil && info.Mode().IsRegular() {
+		return w.walkEntry(ctx, file{unix.AT_FDCWD, root, notOpen}, 0)
+	}
 	return w.walkDir(ctx, file{dir: unix.AT_FDCWD, name: root}, 0)
 }
 

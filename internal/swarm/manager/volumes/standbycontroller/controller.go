@@ -109,7 +109,7 @@ func (c Controller) start(ctx context.Context, goroutines *sync.WaitGroup, s ste
 func (c Controller) renew(ctx context.Context, s step) (failure error) {
 	result := *s.standby
 	if s.needsRound(time.Now()) {
-		result.Tokens, result.Time = s.protection.Tokens(), time.Now()
+		result.Tokens, result.Time, result.Installing = s.protection.Tokens(), time.Now(), false
 		result.LastRound, failure = c.Engines.RenewStandby(ctx, &result, s.protection.Home().ID)
 		if failure != nil {
 			return c.record(ctx, s, *s.standby, failure)
@@ -123,6 +123,9 @@ func (c Controller) renew(ctx context.Context, s step) (failure error) {
 		if err := c.Engines.ProvideImage(ctx, result.Node.ID, follower); err != nil {
 			result.ImageError = fmt.Sprintf("%.*s", maxReason, err)
 		}
+	}
+	if err := volumes.CheckStandbyPaths(ctx, c.Store.View(), c.Engines, &result); err != nil {
+		result.ImageError = fmt.Sprintf("%.*s", maxReason, err)
 	}
 	if result.Images == s.standby.Images && result.ImageError == s.standby.ImageError {
 		return nil

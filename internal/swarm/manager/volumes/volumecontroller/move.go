@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -70,7 +71,7 @@ type mover struct {
 	*Controller
 	move       localvolume.Move
 	from       localvolume.Node
-	records    []*localvolume.Record      // as they were when the mover started
+	records    []*localvolume.Record      // as they were when the mover started, sorted by name
 	attempt    string                     // identifies the staged data; empty before the copy
 	sourceFree int64                      // Usage.Free of the source
 	continues  bool                       // the target has the data of a live pass
@@ -215,10 +216,12 @@ func (m *mover) install(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, installTimeout)
 	defer cancel()
-	for _, r := range m.records {
+	for _, r := range m.outermost() {
 		if err := m.cfg.Engines.Install(ctx, m.move.To.ID, r.Name, m.attempt); err != nil {
 			return &localvolume.TargetError{Err: err}
 		}
+	}
+	for _, r := range m.records {
 		installed, err := m.cfg.Engines.Inspect(ctx, m.move.To.ID, r.Name)
 		if err == nil && !installed.Exists {
 			err = fmt.Errorf("volume %s has vanished from %s", r.Name, m.move.To)
@@ -324,11 +327,20 @@ func (m *mover) inProgress(view *store.View) bool {
 	return true
 }
 
-// attributes describes the move for the log.
-func (m *mover) attributes() []any {
-	var names []string
+func (m *mover) names() (names []string) {
 	for _, r := range m.records {
 		names = append(names, r.Name)
 	}
-	return []any{"volumes", strings.Join(names, ","), "from", m.from.String(), "to", m.move.To.String()}
+	return names
+}
+
+// outermost returns the records of the data that is copied. The other paths travel inside of these.
+func (m *mover) outermost() []*localvolume.Record {
+	isInner := func(r *localvolume.Record) bool { return localvolume.Outermost(m.names(), r.Name) != r.Name }
+	return slices.DeleteFunc(slices.Clone(m.records), isInner)
+}
+
+// attributes describes the move for the log.
+func (m *mover) attributes() []any {
+	return []any{"volumes", strings.Join(m.names(), ","), "from", m.from.String(), "to", m.move.To.String()}
 }

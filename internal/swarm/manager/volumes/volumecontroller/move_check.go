@@ -9,8 +9,10 @@ import (
 
 	"github.com/docker/go-units"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // check returns the size of the volumes, or the reason why they cannot move.
@@ -22,17 +24,25 @@ func (m *mover) check(ctx context.Context) (size int64, err error) {
 	if m.move.Automatic {
 		limit = max(m.cfg.Settings.MoveLimit, 1)
 	}
+	paths := map[string]string{}
 	for _, r := range m.records {
 		usage, err := m.checkSource(ctx, r, limit)
 		if err != nil {
 			return 0, err
+		}
+		paths[r.Name] = usage.Path
+		if outer := localvolume.Outermost(m.names(), r.Name); outer != r.Name {
+			if usage.Path != paths[outer] && !localvolume.IsInside(usage.Path, paths[outer]) {
+				return 0, localvolume.ElsewhereError(r.Name)
+			}
+			continue
 		}
 		size, userMapping, m.sourceFree = size+usage.Bytes, usage.UserMapping, usage.Free
 		if limit > 0 && size > limit {
 			return 0, volumes.OverLimit(m.records, limit)
 		}
 	}
-	for _, r := range m.records {
+	for _, r := range m.outermost() {
 		if err := m.checkTarget(ctx, r.Name, size, userMapping); err != nil {
 			return 0, &localvolume.TargetError{Err: err}
 		}
@@ -56,6 +66,9 @@ func (m *mover) checkSource(ctx context.Context, r *localvolume.Record, limit in
 func (m *mover) checkToken(ctx context.Context, r *localvolume.Record) error {
 	found, err := m.cfg.Engines.Inspect(ctx, m.from.ID, r.Name)
 	if err == nil && !r.Matches(found) {
+		if found.Exists && volumes.IsFilledByMachine(volumes.Users(m.cfg.Store.View())[r.Name]) {
+			return nil
+		}
 		return fmt.Errorf("volume %s has vanished from %s", r.Name, m.from)
 	}
 	return err
@@ -99,8 +112,18 @@ func (m *mover) checkTarget(ctx context.Context, name string, size int64, userMa
 }
 
 // checkContainers returns an error if a container that is not a task uses a volume. skep could stop
-// it, but could not start it again on the target.
+// it, but could not start it again on the target. For a path, the node reports such containers in Usage.Immovable,
+// which leaves the tasks that the move would not stop.
 func (m *mover) checkContainers(n localvolume.Node, name string) error {
+	view := m.cfg.Store.View()
+	stopping := m.occupants(view)
+	isPart := func(mount localvolume.Mount) bool { return localvolume.IsInside(mount.Name, name) }
+	for t := range view.Tasks.ByNode(n.ID) {
+		stays := tasks.Active(t) && !slices.Contains(stopping, t)
+		if stays && slices.ContainsFunc(localvolume.MountsOf(view.Services.Get(t.GetServiceId()), t), isPart) {
+			return fmt.Errorf("task %s on %s mounts a part of %s, and would not follow it; stop it first", swarmv1.TaskName(t), n, name)
+		}
+	}
 	known := m.cfg.Engines.Inventories()[n.ID].Volumes[name]
 	containers := slices.Concat(known.Writers, known.Readers)
 	if len(containers) == 0 {
@@ -113,7 +136,12 @@ func (m *mover) checkContainers(n localvolume.Node, name string) error {
 func (m *mover) checkTargetData(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	for _, r := range m.records {
+	for _, r := range m.outermost() {
+		for other := range volumes.All(m.cfg.Store.View()) {
+			if other.Node.ID == m.move.To.ID && localvolume.IsInside(other.Name, r.Name) {
+				return onTarget("node %s has the current data of %s; move that to %s first", m.move.To, other.Name, m.from)
+			}
+		}
 		// A task of a global service may have started on the target since the move began.
 		there := volumes.Get(m.cfg.Store.View(), r.Name).CopyOn(m.move.To.ID)
 		if m.move.Replace {
@@ -122,6 +150,10 @@ func (m *mover) checkTargetData(ctx context.Context) error {
 		expendable, err := m.isExpendable(ctx, r.Name, there)
 		if err != nil {
 			return &localvolume.TargetError{Err: err}
+		}
+		if !expendable && localvolume.IsDirectory(r.Name) {
+			return onTarget("node %s has other files at %s; move them away, or use skep volume move --replace, "+
+				"which renames them to %[2]s.older-TIME", m.move.To, r.Name)
 		}
 		if !expendable {
 			return onTarget("node %s has other data in a volume %s; remove that with docker volume rm %[1]s/%[2]s, "+

@@ -42,7 +42,7 @@ func (m *mover) prepareTarget(ctx context.Context) error {
 	defer m.reportProgress(ctx)()
 	return localvolume.RepeatLivePass(func() (int64, error) {
 		before := m.copied.Load()
-		for _, r := range m.records {
+		for _, r := range m.outermost() {
 			if err := m.copyPass(ctx, r.Name, true); err != nil {
 				return 0, err
 			}
@@ -70,6 +70,10 @@ func (m *mover) reportProgress(ctx context.Context) (stop func()) {
 
 func (m *mover) copyPass(ctx context.Context, name string, isLive bool) error {
 	pass, before := localvolume.Pass{Attempt: m.attempt, Live: isLive, Continues: m.continues}, m.copied.Load()
+	there := volumes.Get(m.cfg.Store.View(), name).CopyOn(m.move.To.ID)
+	if there != nil && there.Origin == localvolume.Moved && !m.move.Replace {
+		pass.Expendable = there.LastChange
+	}
 	return m.cfg.Engines.Copy(ctx, name, m.from.ID, m.move.To.ID, pass, func(n int64) { m.copied.Store(before + n) })
 }
 
@@ -84,8 +88,10 @@ func (m *mover) copyAll(ctx context.Context, stopDeadline time.Time) error {
 		if err := m.checkToken(ctx, r); err != nil {
 			return err
 		}
-		if err := m.copyVolume(ctx, r.Name, stopDeadline); err != nil {
-			return err
+		if slices.Contains(m.outermost(), r) {
+			if err := m.copyVolume(ctx, r.Name, stopDeadline); err != nil {
+				return err
+			}
 		}
 		// The source may have been replaced meanwhile. A move back compares it with this measurement.
 		usage, err := m.checkSource(ctx, r, 0)

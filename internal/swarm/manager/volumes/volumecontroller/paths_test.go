@@ -1,13 +1,17 @@
 package volumecontroller_test
 
 import (
+	"context"
+	"strings"
 	"testing"
 	"time"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumeapi"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -95,6 +99,57 @@ func TestDataPath_withoutWritersMayBeMadeAgain(t *testing.T) {
 		s.wantStandbys(2*time.Minute, "n2 more rows")
 		if got := volumes.StandbyOf(s.store.View(), "data").Tokens[directory]; got != "third" || s.content("n2", directory+".older") != "" {
 			s.Errorf("the standby has the token %q, or was set aside", got)
+		}
+	})
+}
+
+func TestStandby_reportsForeignFilesBeforeTheFailover(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.fill("n1", directory, "pictures")
+		s.database("n1", mounting(directory), withStandby())
+		s.fill("n2", directory, "foreign")
+		s.fill("n1", "data", "more rows")
+		s.wantStandbys(time.Minute, "n2 more rows")
+		if got := s.standbyWarning(); !strings.Contains(got, "n2 has other files at "+directory) {
+			s.Errorf("the warning is %q", got)
+		}
+		s.setUp("n1", false)
+		s.pass(5 * time.Minute)
+		if err := s.failOver(); err == nil || s.content("n2", directory) != "foreign" {
+			s.Fatalf("the failover has replaced foreign files: %v", err)
+		}
+
+		s.fill("n2", directory, "")
+		_, err := volumeapi.New(s.store, losingAnswer{s.engines}, nil).FailOver(s.Context(), &skepv1.FailOverRequest{Volume: "data"})
+		if err == nil || s.content("n2", directory) != "pictures" {
+			s.Fatalf("the failover was not interrupted after its installation: %v", err)
+		}
+		if err := s.failOver(); err != nil {
+			s.Fatal(err)
+		}
+		s.wantRunning("db", "n2")
+	})
+}
+
+// losingAnswer installs a standby, and then fails.
+type losingAnswer struct{ *engines }
+
+func (e losingAnswer) InstallStandby(ctx context.Context, s *localvolume.Standby, asOlder bool) (time.Time, error) {
+	at, _ := e.engines.InstallStandby(ctx, s, asOlder)
+	return at, errSilent
+}
+
+func TestDataPath_thatWasGivenUpIsCreatedAtTheHomeOfItsStack(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.fill("n2", directory, "pictures")
+		s.database("n2", mounting(directory), waiting(), listingPaths(directory))
+		s.engines.change("n2", func(d *disk) { d.remove(directory) })
+		s.failTask()
+		s.wantWaiting("db", "vanished")
+		s.do(func(tx *store.Tx) error { return volumes.GiveUp(tx, directory, time.Now()) })
+		s.wantRunning("db", "n2")
+		if _, isNew := extension.NotesOf(s.wanted("db")[0]).NewPaths.Of(directory); !isNew || s.record(directory).StartsEmpty {
+			s.Errorf("the node creates the directory: %t; the record is %+v", isNew, s.record(directory))
 		}
 	})
 }

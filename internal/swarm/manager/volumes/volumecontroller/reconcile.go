@@ -62,7 +62,8 @@ func (v *volume) reconcile(ctx context.Context, r *localvolume.Record) *localvol
 	if !r.NeverHadHome() {
 		v.checkOwner(r)
 	}
-	hasNoData := r.State == localvolume.New || (r.State == localvolume.GivenUp && len(r.Copies) == 0)
+	r.StartsEmpty = r.StartsEmpty && !r.Created && isDataPath
+	hasNoData := r.State == localvolume.New || (r.State == localvolume.GivenUp && len(r.Copies) == 0 && !r.StartsEmpty)
 	if hasNoData && !v.hasWaitingTask() || v.isFormerPath(r) {
 		return nil
 	}
@@ -171,7 +172,7 @@ func (v *volume) checkClaim(r *localvolume.Record, a answer) {
 	case len(volumes.Occupants(v.view, r.Node.ID, v.name)) > 0:
 		v.incomplete.Store(true) // the task may be of a removed service
 	case a.reach != answered && (a.reach != closed || !v.anyTask(isThere)):
-	case len(r.Copies) == 0:
+	case len(r.Copies) == 0 && !r.StartsEmpty:
 		*r = localvolume.Record{Name: v.name, State: localvolume.New}
 	default:
 		unverified := r.Unverified

@@ -166,10 +166,10 @@ func (v *volume) findCandidates(ctx context.Context, r *localvolume.Record) {
 }
 
 // emptyNodes returns the IDs of the nodes that are not known to have data. An engine creates a volume, but a directory
-// must exist.
+// must exist, except for a data path that was given up.
 func (v *volume) emptyNodes(r *localvolume.Record, all []*finding) []string {
 	needsToExist := localvolume.IsDirectory(v.name) && slices.ContainsFunc(v.users, func(u *volumes.User) bool {
-		return !u.Mount.CreatesPath
+		return !u.Mount.CreatesPath && !r.StartsEmpty
 	})
 	return nodesWhere(all, func(f *finding) bool {
 		isUsable := f.reach == closed || (f.reach == answered && (f.Exists || !needsToExist))

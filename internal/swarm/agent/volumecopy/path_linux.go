@@ -1,0 +1,119 @@
+package volumecopy
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/skep/skep/internal/swarm/agent/localdata"
+	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+// findPath is find for a directory or a file.
+func (s *Server) findPath(ctx context.Context, name string) (*volume, error) {
+	in, err := s.findStorage(ctx)
+	if err != nil {
+		return nil, err
+	}
+	data, err := s.machine.Directory(ctx, name) // first, because it gives up on a file system that hangs
+	if err != nil {
+		return nil, immovableError(err.Error())
+	}
+	v, existing := &volume{storage: in, name: name, exists: data.Exists}, name
+	for !exists(existing) {
+		existing = filepath.Dir(existing)
+	}
+	if v.nearest, err = filepath.EvalSymlinks(existing); err != nil {
+		return nil, immovableError(existing + " is a broken link; mount its disk, or remove the link")
+	}
+	v.path = filepath.Join(v.nearest, strings.TrimPrefix(name, existing))
+	switch around, _ := localdata.Examine(v.nearest); {
+	case !around.KeepsData && data.Token != localvolume.FileToken:
+		v.cannotReceive = existing + " is no directory on a local file system"
+	case slices.Contains(in.mountPoints, v.path):
+		v.cannotReceive = name + " is a mount point, which cannot be filled in one step; mount its disk " +
+			"elsewhere, and make the path a link to an empty directory on it"
+	}
+	return v, in.checkTree(name, v.path)
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// checkTree returns an error if the files of a volume at root cannot be copied or replaced as a whole.
+func (s *storage) checkTree(name, root string) error {
+	if isWithin(s.root, root) {
+		return immovableError(name + " contains the engine's own directory")
+	}
+	for _, point := range s.mountPoints {
+		if localvolume.IsInside(point, root) {
+			return immovableError("another file system is mounted at " + point)
+		}
+	}
+	return nil
+}
+
+// stageBeside turns an empty staging directory into a link to a new directory beside a path, and creates the missing
+// parents. Through the link, a later process finds what this one has left.
+func stageBeside(path, dir string) error {
+	beside := filepath.Join(filepath.Dir(path), "."+stagingName+"-"+filepath.Base(dir))
+	if err := cmp.Or(os.Remove(dir), os.Symlink(beside, dir), syncDirs(filepath.Dir(dir))); err != nil {
+		return err
+	}
+	return os.MkdirAll(beside, 0o700)
+}
+
+// removeStaged removes a staging directory, also one of stageBeside.
+func removeStaged(dir string) error {
+	beside, _ := os.Readlink(dir) // RemoveAll ignores an empty path
+	if err := os.RemoveAll(beside); err != nil {
+		return err
+	}
+	return os.RemoveAll(dir)
+}
+
+// replacePath renames the data in a staging directory to the volume's path. It returns the path that has the former
+// files then, or "". expendable is localvolume.Pass.Expendable.
+func (v *volume) replacePath(ctx context.Context, dir string, expendable int64) (older string, err error) {
+	tree := filepath.Join(dir, archive.TreeName)
+	next := archive.Unwrap(tree)
+	former, err := localdata.Examine(v.path)
+	if err != nil {
+		return "", err
+	}
+	if isFile := former.Token == localvolume.FileToken; !former.Empty && isFile != (next != tree) {
+		return "", immovableError("a file and a directory cannot replace each other; move " + v.name + " away first")
+	}
+	if former.Empty {
+		_ = os.Remove(v.path) // it may be missing, and what stays is set aside
+	}
+	if exists(v.path) {
+		if older, err = v.setAside(ctx, dir, expendable); err != nil {
+			return "", err
+		}
+	}
+	// The parents are on disk, because staging has synced the file system.
+	return older, cmp.Or(os.Rename(next, v.path), syncDirs(filepath.Dir(v.path)))
+}
+
+// setAside frees the volume's path. Only expendable files go into the staging directory, and are deleted with it.
+func (v *volume) setAside(ctx context.Context, dir string, expendable int64) (older string, err error) {
+	size, err := archive.Measure(ctx, v.path, func(archive.Size) bool { return false })
+	if err != nil {
+		return "", err
+	}
+	if expendable != 0 && size.LastChange == expendable {
+		return "", os.Rename(v.path, filepath.Join(dir, "former"))
+	}
+	for at := time.Unix(0, size.LastChange); older == "" || exists(older); at = at.Add(time.Second) {
+		older = localvolume.OlderPath(v.path, at)
+	}
+	return older, os.Rename(v.path, older)
+}
