@@ -45,14 +45,8 @@ groups:
             Service {{ $labels.service }} waits for the volume {{ $labels.volume }}{{ with $labels.node }} on {{ . }}{{ end }}
           description: "A replica does not run, because it would start without its data."
           runbook: >-
-            "docker service ps --no-trunc {{ $labels.service }}" on a manager says why.
-            {{ if eq $labels.state "placed" -}}
-            If {{ $labels.node }} is down, bring it back. If it is up, let it take the task, or move the data with
-            "skep volume move {{ $labels.volume }} NODE".
-            {{- else -}}
-            The volume has no current copy: restore or choose one, and run "skep volume use {{ $labels.volume }} NODE".
-            {{- end }}
-            To start with an empty volume instead, run "skep volume give-up {{ $labels.volume }}".
+            "docker service ps --no-trunc {{ $labels.service }}" on a manager says why, and lists the ways out
+            that would work now, the least lossy first. So does "skep doctor" for data that is lost.
 
       - alert: SkepStandbyIsStale
         expr: max by (job, volume) (swarm_volume_standby_stale) > 0
@@ -147,8 +141,8 @@ groups:
             and replicas that wait for a volume on it.
           runbook: >-
             Check that the machine runs and reaches the managers on port 2377, and read "journalctl -u skep-daemon"
-            there. If it does not come back, remove it with "docker node rm --force {{ $labels.node_id }}". Tasks
-            go on waiting for its volumes until you run "skep volume give-up".
+            there. If it does not come back, "skep doctor" on a manager lists the ways out for its data, and the
+            commands that remove the node.
 
       - alert: SkepQuorumAtRisk
         expr: |

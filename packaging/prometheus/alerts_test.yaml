@@ -86,17 +86,15 @@ tests:
               summary: Service db waits for the volume data on n2
               description: A replica does not run, because it would start without its data.
               runbook: >-
-                "docker service ps --no-trunc db" on a manager says why. If n2 is down, bring it back. If it is up, let
-                it take the task, or move the data with "skep volume move data NODE". To start with an empty volume
-                instead, run "skep volume give-up data".
+                "docker service ps --no-trunc db" on a manager says why, and lists the ways out
+                that would work now, the least lossy first. So does "skep doctor" for data that is lost.
           - exp_labels: {severity: critical, job: a, service: queue, volume: jobs, state: ambiguous}
             exp_annotations:
               summary: Service queue waits for the volume jobs
               description: A replica does not run, because it would start without its data.
               runbook: >-
-                "docker service ps --no-trunc queue" on a manager says why. The volume has no current copy: restore or
-                choose one, and run "skep volume use jobs NODE". To start with an empty volume instead, run
-                "skep volume give-up jobs".
+                "docker service ps --no-trunc queue" on a manager says why, and lists the ways out
+                that would work now, the least lossy first. So does "skep doctor" for data that is lost.
       - {eval_time: 8m, alertname: SkepReplicaWaitsForVolume}
 
   - name: each other alert

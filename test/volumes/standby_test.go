@@ -289,7 +289,7 @@ func TestImport_isWholeOrNothing(t *testing.T) {
 	s.waitForStandby(t, "data", s.n3, time.Now())
 	refused(fmt.Sprintf("skep volume export data | { head -c 1; kill -9 %d; cat; } >/dev/null", s.daemonPID(t, s.n2)), "broken off")
 	s.powerOff(t, s.n2)
-	s.waitForReason(t, "db", "skep volume failover")
+	s.waitForReason(t, "db", "skep volume failover", "skep volume import", "skep volume give-up")
 	s.skepVolume(t, "failover", uploads)
 	s.waitForFile(t, "/data/note", note)
 	s.waitForFile(t, "/uploads/file", "picture")

@@ -22,6 +22,7 @@ func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
 	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(table, "NAME\tNODE\tSTATE\tSIZE\tUSED BY")
 	var notes []string
+	subjects := map[string][]string{} // the names of the volumes, by note
 	for _, v := range list {
 		row := func(c *volumestatus.Copy, state string, services []string) {
 			node, size, users := "-", "-", services
@@ -52,7 +53,12 @@ func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
 			}
 			row(c, state, c.Services)
 		}
-		notes = append(notes, volumeNotes(v, now)...)
+		for _, note := range volumeNotes(v, now) {
+			if subjects[note] == nil {
+				notes = append(notes, note)
+			}
+			subjects[note] = append(subjects[note], v.Name)
+		}
 	}
 	if err := table.Flush(); err != nil {
 		return err
@@ -61,7 +67,7 @@ func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
 		fmt.Fprintln(out)
 	}
 	for _, note := range notes {
-		fmt.Fprintln(out, words.Printable(note))
+		fmt.Fprintln(out, words.Printable(strings.Join(subjects[note], ", ")+": "+note))
 	}
 	return nil
 }
@@ -85,6 +91,8 @@ func standbyState(s *volumestatus.Standby, now time.Time) string {
 	switch {
 	case s.Time.IsZero():
 		return "standby (no copy yet)"
+	case s.Unconfirmed:
+		return "new node (may lack the standby)"
 	case s.Stale:
 		return fmt.Sprintf("standby (stale: %s old)", age)
 	}
@@ -104,57 +112,25 @@ func copyState(v volumestatus.Volume, c *volumestatus.Copy, now time.Time) strin
 }
 
 // volumeNotes returns what is wrong with a volume, and the ways out.
-func volumeNotes(v volumestatus.Volume, now time.Time) []string {
-	var notes []string
+func volumeNotes(v volumestatus.Volume, now time.Time) (notes []string) {
 	switch {
-	case v.State == localvolume.Ambiguous:
-		notes = append(notes, fmt.Sprintf("%s: several nodes have data. Choose one: skep volume use %[1]s NODE", v.Name))
+	case v.Problem() != "":
+		notes = append(notes, "the data "+v.Problem()+". "+v.Ways.Sentence())
 	case v.Current == nil:
-	case v.IsLost() && v.Standby.Offer(v.Name) != "":
-		return []string{fmt.Sprintf("%s: the data on %s is not available. Bring it back, or %s",
-			v.Name, v.Current.Node, v.Standby.Offer(v.Name))}
-	case v.State == localvolume.Missing:
-		notes = append(notes, fmt.Sprintf("%s: the volume has vanished from %s. Mount its disk, choose a copy with "+
-			"skep volume use %[1]s NODE, or start empty: skep volume give-up %[1]s", v.Name, v.Current.Node))
-	case v.Current.Node.Down:
-		notes = append(notes, fmt.Sprintf("%s: the data is on %s, which is down. %sTo start without it: "+
-			"skep volume give-up %[1]s", v.Name, v.Current.Node, offerOtherCopy(v)))
-	case v.Current.Node.Removed:
-		notes = append(notes, fmt.Sprintf("%s: the data is on %s, which was removed from the swarm. Tasks wait until it "+
-			"joins again. %sTo start without it: skep volume give-up %[1]s", v.Name, v.Current.Node, offerOtherCopy(v)))
 	case v.Unverified:
-		notes = append(notes, fmt.Sprintf("%s: not all nodes have answered whether they have newer data. If %s has the "+
-			"current data: skep volume use %[1]s %[2]s", v.Name, v.Current.Node))
+		notes = append(notes, fmt.Sprintf("not all nodes have answered whether they have newer data. If %s has the "+
+			"current data: skep volume use %s %[1]s", v.Current.Node, v.Name))
 	case v.Writer != "" && len(v.Services) > 0:
-		notes = append(notes, fmt.Sprintf("%s: the container %s writes to it, so tasks that write wait. Stop it, or let "+
-			"both write: skep volume use %[1]s %[3]s", v.Name, v.Writer, v.Current.Node))
+		notes = append(notes, fmt.Sprintf("the container %s writes to it, so tasks that write wait. Stop it, or let "+
+			"both write: skep volume use %s %s", v.Writer, v.Name, v.Current.Node))
 	}
-	if warning := v.Standby.Warning(); warning != "" {
-		notes = append(notes, v.Name+": "+warning)
+	if warning := v.Standby.Warning(); warning != "" && !v.IsLost() {
+		notes = append(notes, warning)
 	}
 	if last := v.LastMove; last != nil && last.Error != "" {
-		notes = append(notes, fmt.Sprintf("%s: the move to %s was undone %s: %s",
-			v.Name, last.To, timeAgo(last.At, now), last.Error))
+		notes = append(notes, fmt.Sprintf("the move to %s was undone %s: %s", last.To, timeAgo(last.At, now), last.Error))
 	}
 	return notes
-}
-
-// offerOtherCopy returns the sentences that offer a copy in place of one on a node that is down, or "".
-func offerOtherCopy(v volumestatus.Volume) string {
-	if n := v.Current.Node; n.Rejoined {
-		return fmt.Sprintf("A new node has its hostname. If that has the data: skep volume use %s %s. ", v.Name, n)
-	}
-	usable := slices.DeleteFunc(slices.Concat(v.Copies, v.Unrecorded), func(c *volumestatus.Copy) bool {
-		mayBeCurrent := c.Origin == "" || c.Origin == localvolume.Found
-		return !mayBeCurrent || c.Node.Down || c.Node.Removed
-	})
-	switch len(usable) {
-	case 0:
-		return ""
-	case 1:
-		return fmt.Sprintf("If %s has the current data: skep volume use %s %[1]s. ", usable[0].Node, v.Name)
-	}
-	return fmt.Sprintf("If another node has the current data: skep volume use %s NODE. ", v.Name)
 }
 
 func nodeLabel(n volumestatus.Node) string {

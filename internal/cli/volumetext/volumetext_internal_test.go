@@ -28,11 +28,13 @@ func TestPrintList_hasARowForEachCopy(t *testing.T) {
 		{
 			Name: "db", State: localvolume.Placed, Services: []string{"shop"}, Current: &volumestatus.Copy{Node: n2},
 			Copies:   copies{{Node: n1, Origin: localvolume.Moved, Since: now.Add(-2 * time.Hour), Size: new(int64(2048))}},
+			Ways:     volumestatus.Ways{{Text: "bring it back"}, {Text: "start empty", Command: "skep volume give-up db"}},
 			LastMove: &volumestatus.MoveResult{To: n1, At: now.Add(-5 * time.Minute), Error: "disk full"},
 		},
 		{Name: "logs", State: volumestatus.Untracked, Unrecorded: copies{{Node: n1, Containers: []string{"a\nb"}}}},
 		{Name: "site", State: localvolume.Placed, Copies: copies{{Node: n1, Origin: localvolume.Moved, Rival: true}}},
 		{Name: "wiki", State: localvolume.Ambiguous, Copies: copies{{Node: n1, Origin: localvolume.Found}}},
+		{Name: "www", State: localvolume.Ambiguous},
 	}
 	want := `NAME   NODE        STATE                       SIZE   USED BY
 db     n2 (down)   current                     ?      shop
@@ -42,45 +44,15 @@ site   -           current                     -      -
 site   n1          may be current              ?      -
 wiki   -           ambiguous                   -      -
 wiki   n1          may be current              ?      -
+www    -           ambiguous                   -      -
 
-db: the data is on n2, which is down. To start without it: skep volume give-up db
+db: the data is on n2, which is down. You can bring it back; or start empty: skep volume give-up db
 db: the move to n1 was undone 5 minutes ago: disk full
-wiki: several nodes have data. Choose one: skep volume use wiki NODE
+wiki, www: the data is on several nodes. You can see the ways out with docker service ps --no-trunc SERVICE
 `
 	var out strings.Builder
 	if err := PrintList(&out, list, now); err != nil || out.String() != want {
 		t.Errorf("got %v\n%swant\n%s", err, &out, want)
-	}
-}
-
-func TestVolumeNotes_offerCopiesOfNodesThatAreUp(t *testing.T) {
-	type copies = []*volumestatus.Copy
-	n1, n3 := volumestatus.Node{Hostname: "n1"}, volumestatus.Node{Hostname: "n3"}
-	unusable := copies{
-		{Node: n1, Origin: localvolume.Abandoned},
-		{Node: volumestatus.Node{Down: true}, Origin: localvolume.Found},
-		{Node: volumestatus.Node{Removed: true}, Origin: localvolume.Found},
-	}
-	found := copies{{Node: n1, Origin: localvolume.Found}}
-	for _, c := range []struct {
-		rejoined           bool
-		copies, unrecorded copies
-		want               string
-	}{
-		{rejoined: true, copies: found, want: "has its hostname. If that has the data: skep volume use db n2. "},
-		{copies: found, want: "If n1 has the current data: skep volume use db n1. "},
-		{unrecorded: copies{{Node: n3}}, want: "skep volume use db n3. "},
-		{copies: found, unrecorded: copies{{Node: n3}}, want: "skep volume use db NODE. "},
-		{copies: unusable, want: "which is down. "},
-	} {
-		notes := volumeNotes(volumestatus.Volume{
-			Name: "db", State: localvolume.Placed, Copies: c.copies, Unrecorded: c.unrecorded,
-			Current: &volumestatus.Copy{Node: volumestatus.Node{Hostname: "n2", Down: true, Rejoined: c.rejoined}},
-		}, time.Now())
-		want := c.want + "To start without it: skep volume give-up db"
-		if len(notes) != 1 || !strings.HasSuffix(notes[0], want) {
-			t.Errorf("got %q, want %q", notes, want)
-		}
 	}
 }
 

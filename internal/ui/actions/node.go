@@ -138,7 +138,7 @@ func removeNode(ctx context.Context, t *target) (*plan, error) {
 	}
 	if names := currentVolumes(t.view, n.ID); len(names) > 0 {
 		p.Warn = append(p.Warn, "The data of the "+choose(len(names), "volume ", "volumes ")+list(names)+
-			" stays on "+seen.Name+". Replicas that need it wait until the node joins again, or until you run skep volume give-up.")
+			" stays on "+seen.Name+". Replicas that need it wait until the node joins again. The page Volumes then shows the other ways out.")
 	}
 	p.apply = func(ctx context.Context, form url.Values) ([]string, error) {
 		_, err := t.api.NodeRemove(ctx, n.ID, client.NodeRemoveOptions{Force: form.Get("force") != ""})

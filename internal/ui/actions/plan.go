@@ -62,6 +62,7 @@ func planners() map[string]planner {
 		"service constraints": editConstraints,
 		"service run":         runJob,
 		"stack remove":        removeStack,
+		"stack failover":      failOverStack,
 		"node labels":         editNodeLabels,
 		"node drain":          drainNode,
 		"node pause":          pauseNode,

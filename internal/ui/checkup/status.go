@@ -96,6 +96,7 @@ func (r result) statusFor(v *model.View, now time.Time) *Status {
 		case f.Check == finding.Node && down[f.Node]:
 			s.Remedies[f.Node] = f.Remedy
 		case f.Check == finding.Node && r.down[f.Node]: // it is back, or removed
+		case f.Check == finding.Volume && r.down[f.Node] && !down[f.Node]:
 		case f.Check == finding.Quorum && (down[f.Node] || r.down[f.Node]):
 		case f.Check == finding.Path && down[f.Peer]:
 		default:

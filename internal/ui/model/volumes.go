@@ -82,5 +82,5 @@ func (c *cluster) viewVolumes(u users) []*Volume {
 	return out
 }
 
-// IsDirectory reports whether the volume is a directory of a machine, which skep neither moves nor removes.
+// IsDirectory reports whether the volume is a directory of a machine, which skep does not remove.
 func (v *Volume) IsDirectory() bool { return localvolume.IsDirectory(v.Name) }

@@ -36,12 +36,8 @@ func placeOf(v *model.Volume) volumePlace {
 		p.Node = s.Current.Node.String()
 	}
 	p.State, p.Sentence = volumeState(s)
-	offer := s.Standby.Offer(s.Name)
-	if offer != "" {
+	if s.Standby.HasCopy() {
 		p.Standby = s.Standby
-	}
-	if s.IsLost() && offer != "" {
-		p.Sentence = "Bring the data back, or " + offer
 	}
 	return p
 }
@@ -60,17 +56,17 @@ func volumeState(s *volumestatus.Volume) (state, string) {
 		}
 		return state{model.Waiting, "moving"}, fmt.Sprintf("To %s: %s.", s.Move.To, step)
 	case s.State == localvolume.Ambiguous:
-		return state{model.Failed, "ambiguous"}, "Several nodes have data. Choose one: skep volume use " + s.Name + " NODE"
+		return state{model.Failed, "ambiguous"}, s.Ways.Sentence()
 	case s.State == localvolume.Missing:
-		return state{model.Failed, "missing"}, "The volume has vanished from its node."
+		return state{model.Failed, "missing"}, "The volume has vanished from its node. " + s.Ways.Sentence()
 	case s.State == localvolume.GivenUp:
 		return state{model.Inactive, "given up"}, "Its next writer starts with an empty volume."
 	case s.State != localvolume.Placed:
 		return state{model.Inactive, string(s.State)}, ""
 	case s.Current != nil && s.Current.Node.Down:
-		return state{model.Failed, "node down"}, ""
+		return state{model.Failed, "node down"}, s.Ways.Sentence()
 	case s.Current != nil && s.Current.Node.Removed:
-		return state{model.Failed, "node removed"}, "Let the machine join again, or run skep volume give-up " + s.Name
+		return state{model.Failed, "node removed"}, s.Ways.Sentence()
 	case s.Standby != nil && s.Standby.Stale:
 		return state{model.Failed, "standby stale"}, "The data is current, but " + s.Standby.Warning() + "."
 	case s.Writer != "" && len(s.Services) > 0:

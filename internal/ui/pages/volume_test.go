@@ -1,10 +1,13 @@
 package pages
 
 import (
+	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -15,6 +18,7 @@ func TestPlaceOf_saysWhereTheDataIs(t *testing.T) {
 	type status = volumestatus.Volume
 	n1, n2 := volumestatus.Node{Hostname: "n1"}, volumestatus.Node{Hostname: "n2"}
 	current, lost := &volumestatus.Copy{Node: n1}, &volumestatus.Copy{Node: volumestatus.Node{ID: "n3", Down: true}}
+	ways := volumestatus.Ways{{Text: "wait"}}
 	for want, s := range map[string]*status{
 		"|||":       nil,
 		"n1, n2|||": {State: volumestatus.Untracked, Unrecorded: []*volumestatus.Copy{current, {Node: n2}}},
@@ -28,14 +32,11 @@ func TestPlaceOf_saysWhereTheDataIs(t *testing.T) {
 		"n1|current|The move to n2 was undone: full|": {
 			State: localvolume.Placed, Current: current, LastMove: &volumestatus.MoveResult{To: n2, Error: "full"},
 		},
-		"n3|node down|Bring the data back, or continue on n2 with the data of 1970-01-01 00:00:01 UTC: skep volume failover a|": {
-			Name: "a", State: localvolume.Placed, Current: lost, Standby: &volumestatus.Standby{Node: &n2, Time: time.Unix(1, 0)},
-		},
 		"n1|standby stale|The data is current, but there is no standby yet: full.|": {
 			State: localvolume.Placed, Current: current, Standby: &volumestatus.Standby{Stale: true, Problem: "full"},
 		},
-		"n3|node down||": {State: localvolume.Placed, Current: lost},
-		"n1|missing|The volume has vanished from its node.|": {State: localvolume.Missing, Current: current},
+		"n3|node down|You can wait|":                                      {State: localvolume.Placed, Current: lost, Ways: ways},
+		"n1|missing|The volume has vanished from its node. You can wait|": {State: localvolume.Missing, Current: current, Ways: ways},
 	} {
 		p := placeOf(&model.Volume{Status: s})
 		if got := strings.Join([]string{p.Node, p.State.Word, p.Sentence, strings.Join(p.Copies, ", ")}, "|"); got != want {
@@ -71,13 +72,13 @@ func TestProblems_ofServicesBeginWithReplicasThatWaitForTheirData(t *testing.T) 
 	}
 }
 
-func TestVolumes_offerNoActionsForADirectory(t *testing.T) {
+func TestVolumes_offerToMoveADirectoryButNotToRemoveIt(t *testing.T) {
 	for name, want := range map[string]bool{"data": true, "/srv/db": false} {
 		v := shop(time.Now())
 		status := &volumestatus.Volume{Name: name, State: localvolume.Placed, Current: &volumestatus.Copy{}}
 		v.TracksVolumes, v.Volumes = true, []*model.Volume{{Name: name, Status: status}}
 		body := get(t, New(newFakeFeed(v), Options{}), "/volumes").Body.String()
-		if strings.Contains(body, "/actions/volume/") != want {
+		if strings.Contains(body, "/remove?") != want || !strings.Contains(body, url.PathEscape(name)+"/move") {
 			t.Errorf("%s:\n%s", name, body)
 		}
 	}
@@ -92,6 +93,37 @@ func TestPages_highlightTheDataNoticeOfARunningTask(t *testing.T) {
 		body := get(t, New(newFakeFeed(v), Options{}), path).Body.String()
 		if !strings.Contains(body, dataAtRisk) || strings.Contains(body, "Why it does not run") {
 			t.Errorf("%s:\n%s", path, body)
+		}
+	}
+}
+
+func TestStacks_showTheirHomeAndCopy(t *testing.T) {
+	v, home := stackView(1), &volumestatus.Copy{Node: volumestatus.Node{Hostname: "n2"}}
+	data := &volumestatus.Volume{Name: "shop_db", Stack: "shop", Current: home, Services: []string{"shop_s0"}}
+	v.TracksVolumes, v.Volumes = true, []*model.Volume{{Status: data}}
+	wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks/shop"), http.StatusOK, ">none<", "x-skep: {standby: 1m}")
+
+	home.Node.Down = true
+	data.Standby = &volumestatus.Standby{Node: &volumestatus.Node{Hostname: "n3"}, Time: time.Now()}
+	for _, c := range []struct {
+		kind   volumestatus.WayKind
+		role   access.Role
+		copied string
+		want   bool
+	}{
+		{volumestatus.Failover, access.Admin, "/srv", true},
+		{volumestatus.Failover, access.Deployer, "shop_db", true},
+		{volumestatus.Failover, access.Deployer, "/srv", false},
+		{volumestatus.Failover, access.Viewer, "shop_db", false},
+		{volumestatus.GiveUp, access.Admin, "shop_db", false},
+	} {
+		data.Ways, data.Standby.Volumes, v.User = volumestatus.Ways{{Kind: c.kind}}, []string{c.copied}, &access.User{Role: c.role}
+		for _, path := range []string{"/", "/stacks", "/stacks/shop"} {
+			w := get(t, New(newFakeFeed(v), Options{}), path)
+			wantInPage(t, w, http.StatusOK, ">n2<", "old, on n3")
+			if strings.Contains(w.Body.String(), "/shop/failover") != c.want {
+				t.Errorf("%s, %+v:\n%s", path, c, w.Body)
+			}
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (l volumeLister) List(
 		}
 		isOwn := slices.Contains(l.user.Stacks, v.Stack)
 		if !isOwn {
-			v.Owner, v.Stack, v.Target = "", "", ""
+			v.Owner, v.Stack, v.Target, v.Ways = "", "", "", nil
 		}
 		isOwnUnnamed := isOwn && (v.Target != "" || localvolume.IsDirectory(v.Name))
 		if !isOwnUnnamed && !l.user.SeesVolume(v.Name, labels[v.Name]) {
@@ -66,7 +66,7 @@ func (l volumeLister) List(
 			return !localvolume.IsDirectory(name) && !l.user.SeesVolume(name, labels[name])
 		}
 		if v.Standby != nil && slices.ContainsFunc(v.Standby.Volumes, isHidden) {
-			v.Standby.Volumes, v.Standby.Problem = nil, ""
+			v.Standby.Volumes, v.Standby.Problem, v.Ways = nil, "", nil
 		}
 		encoded, err := json.Marshal(v)
 		if err != nil {

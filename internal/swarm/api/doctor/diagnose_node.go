@@ -77,7 +77,7 @@ func (d *diagnosis) checkPresence(m Member) {
 		d.fault(finding.Node, name, fmt.Sprintf("Node %s at %s is down: the leader gets no heartbeats.", name, m.Address),
 			fmt.Sprintf("Start the machine, its engine and skep, and run skep doctor there. "+
 				"After a restore, or if all addresses have changed, run skep reconnect with those of the nodes. "+
-				"If it is lost for good, run %s, and skep volume failover, import or give-up for its volumes.", m.removal()))
+				"If it is lost for good, run %s.", m.removal()))
 	case m.Outcome == Silent:
 		d.fault(finding.Node, name,
 			fmt.Sprintf("Node %s at %s does not answer the manager %s.", name, m.Address, d.Swarm.Examiner),

@@ -70,11 +70,12 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store) Facts {
 		return cmp.Or(cmp.Compare(a.Hostname, b.Hostname), cmp.Compare(a.ID, b.ID))
 	})
 	view, now := s.View(), time.Now()
-	swarm.Services, swarm.RootExpires = servicesOf(view, now), rootExpiry(view)
+	dataFaults, lacksData := volumeFaults(view, d.cfg.Volumes)
+	swarm.Services, swarm.RootExpires = servicesOf(view, now, lacksData), rootExpiry(view)
 	swarm.Unsigned, swarm.ExternalCAs, swarm.Overlaps = unsignedNodes(view, now), externalCAs(view), overlaps(view)
 	standbyFaults, standbyNotes := standbyFindings(view, now)
-	swarm.Notes = slices.Concat(standbyNotes, dataNotices(view), ambiguousNames(view), mistakenLabels(view))
-	swarm.Findings = append(volumeFaults(view, d.cfg.Volumes), standbyFaults...)
+	swarm.Notes = slices.Concat(standbyNotes, stackNotes(view, now), dataNotices(view), ambiguousNames(view), mistakenLabels(view))
+	swarm.Findings = slices.Concat(dataFaults, standbyFaults)
 	if d.cfg.SwarmFindings != nil {
 		swarm.Findings = append(swarm.Findings, d.cfg.SwarmFindings()...)
 	}
@@ -143,7 +144,8 @@ func (d *Doctor) ask(ctx context.Context, nodeID string) (*NodeFacts, Outcome) {
 	return facts, Answered
 }
 
-func servicesOf(v *store.View, now time.Time) []Service {
+// servicesOf omits the services that only wait because their owner lacks data. That data has its own finding.
+func servicesOf(v *store.View, now time.Time, lacksData map[string]bool) []Service {
 	starting := map[string]int{}
 	for t := range v.Tasks.Unordered() {
 		if isStarting(t, now) && v.Nodes.Get(t.GetNodeId()).GetStatus().GetState() != swarmv1.NodeStatus_DOWN {
@@ -157,6 +159,10 @@ func servicesOf(v *store.View, now time.Time) []Service {
 	var all []Service
 	for _, c := range manager.CountServices(v, now) {
 		s := byName[c.Name]
+		waiting := c.Pending["volume"] + c.Pending["waiting"]
+		if lacksData[ownerOf(s)] && waiting > 0 && c.Running+waiting >= c.Desired {
+			continue
+		}
 		all = append(all, Service{
 			Name: c.Name, Desired: c.Desired, Running: c.Running, Starting: starting[s.GetId()],
 			Pending: c.Pending, Failed: c.Failed, Job: tasks.IsJob(s), Held: skeplabel.IsHeld(s.GetSpec()),
@@ -208,12 +214,7 @@ func overlaps(v *store.View) (all []Overlap) {
 	if err != nil {
 		return nil // no user is admitted then
 	}
-	stacks := map[string]bool{}
-	for s := range v.Services.All() {
-		stacks[s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]] = true
-	}
-	delete(stacks, "")
-	for _, stack := range slices.Sorted(maps.Keys(stacks)) {
+	for _, stack := range stacksOf(v) {
 		for _, u := range registry.Users {
 			for _, granted := range u.Stacks {
 				if access.SharedName(stack, granted) != "" {
@@ -223,4 +224,13 @@ func overlaps(v *store.View) (all []Overlap) {
 		}
 	}
 	return all
+}
+
+func stacksOf(v *store.View) []string {
+	stacks := map[string]bool{}
+	for s := range v.Services.All() {
+		stacks[s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]] = true
+	}
+	delete(stacks, "")
+	return slices.Sorted(maps.Keys(stacks))
 }

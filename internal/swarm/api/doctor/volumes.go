@@ -1,12 +1,14 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -14,12 +16,24 @@ import (
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-// volumeFaults returns a finding for each volume that the next task of a service would wait for until a user acts, and
-// for each service that runs with another copy than the current one.
-func volumeFaults(v *store.View, settings localvolume.Settings) (faults []finding.Finding) {
-	users := volumes.Users(v)
+// trouble is one problem of the data of a stack, or of a service outside of stacks.
+type trouble struct{ owner, problem string }
+
+// ownerOf names the stack of a service, or else the service. The data of one owner shares its findings.
+func ownerOf(s *swarmv1.Service) string {
+	if stack := s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]; stack != "" {
+		return "stack " + stack
+	}
+	return "service " + s.GetSpec().GetAnnotations().GetName()
+}
+
+// volumeFaults returns a finding for the data that the next task of a service would wait for until a user acts, and
+// for each service that runs with another copy than the current one. lacksData has the owners of the former.
+func volumeFaults(v *store.View, settings localvolume.Settings) (faults []finding.Finding, lacksData map[string]bool) {
+	users, lost, lacksData := volumes.Users(v), map[trouble][]*localvolume.Record{}, map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(users)) {
 		r := volumes.Get(v, name)
 		if r == nil || r.NeverHadHome() || r.Move != nil {
@@ -31,9 +45,9 @@ func volumeFaults(v *store.View, settings localvolume.Settings) (faults []findin
 		if !slices.ContainsFunc(bound, func(u *volumes.User) bool { return u.Mount.NeedsHome }) {
 			continue
 		}
-		if problem, remedy := homeProblem(v, r); problem != "" {
-			cause := fmt.Sprintf("The volume %s of service %s %s.", name, bound[0].Name(), problem)
-			faults = append(faults, finding.Finding{Check: finding.Volume, Cause: cause, Remedy: remedy})
+		if problem := homeProblem(v, r); problem != "" {
+			t := trouble{ownerOf(bound[0].Service), problem}
+			lost[t], lacksData[t.owner] = append(lost[t], r), true
 			continue
 		}
 		for _, apart := range volumes.Apart(v, settings, r, bound) {
@@ -58,33 +72,72 @@ func volumeFaults(v *store.View, settings localvolume.Settings) (faults []findin
 			}
 		}
 	}
-	return faults
+	for t, records := range lost {
+		faults = append(faults, finding.Finding{
+			Check: finding.Volume, Node: records[0].Node.Hostname, Remedy: volumes.WaysOut(v, nil, records...).Sentence() + ".",
+			Cause: fmt.Sprintf("Data of %s %s: %s.", t.owner, t.problem, words.List(volumes.NamesOf(records))),
+		})
+	}
+	slices.SortFunc(faults, func(a, b finding.Finding) int { return cmp.Compare(a.Cause, b.Cause) })
+	return faults, lacksData
 }
 
-// standbyFindings returns a fault for each stale standby, and for each service that has the label but no data for one.
-// Other problems of standbys are notes.
+// stackNotes returns advice for the stacks that need several machines, or have a standby of only a part of their data.
+// These are no faults, because such a stack works.
+func stackNotes(v *store.View, now time.Time) (notes []finding.Finding) {
+	users, standbys := volumes.Users(v), volumes.StandbyStatus(v, now)
+	for _, stack := range stacksOf(v) {
+		h := volumes.HomesOf(v, users, stack)
+		if len(h.Homes) > 1 {
+			notes = append(notes, finding.Finding{
+				Check: finding.Volume,
+				Cause: fmt.Sprintf("Stack %s needs %d machines: its data is on %s.", stack, len(h.Homes), words.List(h.Homes)),
+				Remedy: "If you want that, set x-skep: {data: spread}. Otherwise " +
+					cmp.Or(h.Move.String(), "move the data to one node. None can take it now, and skep volume move says why") + ".",
+			})
+		}
+		uncopied := slices.DeleteFunc(volumes.NamesOf(h.Records), func(name string) bool { return standbys[name] != nil })
+		if len(uncopied) > 0 && len(uncopied) < len(h.Records) {
+			notes = append(notes, finding.Finding{
+				Check: finding.Volume, Cause: fmt.Sprintf("Stack %s has a standby, but no copy of %s.", stack, words.List(uncopied)),
+				Remedy: "To protect all its data, deploy it with x-skep: {standby: 1m}.",
+			})
+		}
+	}
+	cleanFindings(notes)
+	return notes
+}
+
+// standbyFindings returns a fault for each owner with a stale standby, or with the label but no data for one.
+// Other problems of standbys are notes. The standby of lost data is not renewed, and the finding of that data offers it.
 func standbyFindings(v *store.View, now time.Time) (faults, notes []finding.Finding) {
-	all, users, protected := volumes.StandbyStatus(v, now), volumes.Users(v), map[*swarmv1.Service]bool{}
+	all, users, protected := volumes.StandbyStatus(v, now), volumes.Users(v), map[string]bool{}
+	hasFault, hasNote := map[string]bool{}, map[string]bool{} // by owner
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		for _, u := range users[name] {
-			protected[u.Service] = true
+		owner := "volume " + name
+		for _, u := range slices.Backward(users[name]) {
+			owner = ownerOf(u.Service)
+			protected[owner] = true
 		}
 		f := finding.Finding{
-			Check: finding.Volume, Cause: printable("Volume " + name + ": " + all[name].Warning() + "."),
+			Check: finding.Volume, Cause: printable("Data of " + owner + ": " + all[name].Warning() + "."),
 			Remedy: "Mend the cause; skep tries again by itself. See skep volume ls.",
 		}
-		if all[name].Stale {
-			faults = append(faults, f)
-		} else if all[name].Problem != "" {
-			notes = append(notes, f)
+		switch {
+		case hasFault[owner], homeProblem(v, volumes.Get(v, name)) != "":
+		case all[name].Stale:
+			faults, hasFault[owner] = append(faults, f), true
+		case all[name].Problem != "" && !hasNote[owner]:
+			notes, hasNote[owner] = append(notes, f), true
 		}
 	}
 	for s := range v.Services.All() {
 		service := s.GetSpec().GetAnnotations()
-		isUnprotected := skeplabel.StandbyOf(service) > 0 && !protected[s]
+		isUnprotected := skeplabel.StandbyOf(service) > 0 && !protected[ownerOf(s)]
 		if isUnprotected && slices.ContainsFunc(slices.Collect(v.Tasks.ByService(s.GetId())), isRunning) {
+			protected[ownerOf(s)] = true // one finding is enough
 			faults = append(faults, finding.Finding{
-				Check: finding.Volume, Cause: "Service " + service.GetName() + " has no standby: it writes to no data with a home.",
+				Check: finding.Volume, Cause: "The " + ownerOf(s) + " has no standby: it writes to no data with a home.",
 				Remedy: "Give it a named local volume, or remove its label " + skeplabel.Standby + ".",
 			})
 		}
@@ -93,18 +146,9 @@ func standbyFindings(v *store.View, now time.Time) (faults, notes []finding.Find
 }
 
 // homeProblem returns why a volume has no home that tasks can use, or "".
-func homeProblem(v *store.View, r *localvolume.Record) (problem, remedy string) {
-	giveUp := ", or " + volumes.LastResort(v, "start with an empty one: skep volume give-up "+r.Name, r.Name) + "."
-	switch {
-	case r.State == localvolume.Ambiguous:
-		return "has data on several nodes", "See skep volume ls, and choose a copy: skep volume use " + r.Name + " NODE."
-	case r.State == localvolume.Missing:
-		restore := "Mount its disk, or find the current data and run skep volume use " + r.Name + " NODE"
-		return "has vanished from " + r.Node.String(), restore + giveUp
-	case r.State == localvolume.Placed && v.Nodes.Get(volumes.Successor(v, r.Node.ID)) == nil:
-		return "is on " + r.Node.String() + ", which was removed from the swarm", "Let the machine join again" + giveUp
-	}
-	return "", ""
+func homeProblem(v *store.View, r *localvolume.Record) string {
+	home := volumes.DescribeNode(v, localvolume.Node{ID: volumes.Successor(v, r.Node.ID), Hostname: r.Node.Hostname})
+	return (&volumestatus.Volume{State: r.State, Current: &volumestatus.Copy{Node: home}}).Problem()
 }
 
 // nodeAwayFromHome returns a node other than the home that runs a task which belongs at the home, or nil.

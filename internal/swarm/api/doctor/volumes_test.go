@@ -1,6 +1,8 @@
 package doctor_test
 
 import (
+	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -33,16 +35,19 @@ func withReader(policy string, state localvolume.State, homeID string) func(*swa
 	}
 }
 
-// withStandby is like withReader for a service with the label skep.standby. A writer has a standby that is an hour old.
-func withStandby(onlyReads bool) func(*swarm) {
+// withStandby is like withReader for a service with the label skep.standby. Its data has a standby that is an hour old.
+func withStandby(lacksData bool) func(*swarm) {
 	return func(s *swarm) {
 		withReader("wait", localvolume.Placed, "id5")(s)
 		err := s.store.Update(s.t.Context(), func(tx *store.Tx) error {
 			service := proto.CloneOf(tx.Services.Get("s"))
 			service.Spec.Annotations.Labels["skep.standby"] = "5m"
-			service.Spec.Task.GetContainer().Mounts[0].Readonly = onlyReads
-			if err := tx.Update(service); err != nil || onlyReads {
+			service.Spec.Task.GetContainer().Mounts[0].Readonly = false
+			if err := tx.Update(service); err != nil {
 				return err
+			}
+			if lacksData {
+				return volumes.Delete(tx, "data")
 			}
 			return volumes.PutStandby(tx, &localvolume.Standby{
 				ID: "a", Node: localvolume.Node{ID: "id4"}, Tokens: map[string]string{"data": "t"}, Time: time.Now().Add(-time.Hour),
@@ -87,5 +92,49 @@ func TestExamine_checksTheDataOfRunningServices(t *testing.T) {
 		{name: "notices", cause: func(s *swarm) {
 			s.addWeb(swarmv1.UpdateStatus_UNKNOWN, &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING, Err: notice})
 		}, notes: []string{"volume: files in /db end", "volume: left /srv behind on n4"}},
+	})
+}
+
+// withShop adds a stack with a service and a volume on each of the homes. The first copied volumes have a standby. The
+// tasks wait if the home is id9, which is not in the swarm.
+func withShop(copied int, homes ...string) func(*swarm) {
+	return func(s *swarm) {
+		standby := &localvolume.Standby{ID: "a", Node: localvolume.Node{ID: "id3"}, Tokens: map[string]string{}, Time: time.Now()}
+		for i, home := range homes {
+			name := fmt.Sprint("v", i)
+			mounts := []*swarmv1.Mount{{Type: swarmv1.Mount_VOLUME, Source: name, Target: "/data"}}
+			spec := &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{Mounts: mounts}}}
+			task := &swarmv1.Task{
+				Id: name, ServiceId: name, Slot: 1, NodeId: home, Spec: spec, DesiredState: swarmv1.TaskState_RUNNING,
+				Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING},
+			}
+			if home == "id9" {
+				task.NodeId, task.Status.State, task.Status.Err = "", swarmv1.TaskState_PENDING, extension.VolumeWait(name, "", name).Text
+			}
+			labels := map[string]string{swarmv1.LabelStack: "shop"}
+			if i < copied {
+				standby.Tokens[name], labels["skep.standby"] = "t", "1m"
+			}
+			s.create(&swarmv1.Service{Id: name, Spec: &swarmv1.ServiceSpec{
+				Annotations: &swarmv1.Annotations{Name: name, Labels: labels}, Task: spec,
+				Mode: &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{Replicas: 1}},
+			}}, task)
+			r := &localvolume.Record{Name: name, State: localvolume.Placed, Node: localvolume.Node{ID: home}, Stack: "shop", Token: "t"}
+			put := func(tx *store.Tx) error { return errors.Join(volumes.Put(tx, r), volumes.PutStandby(tx, standby)) }
+			if err := s.store.Update(s.t.Context(), put); err != nil {
+				s.t.Fatal(err)
+			}
+		}
+	}
+}
+
+func TestExamine_reportsTheDataOfAStackOnce(t *testing.T) {
+	const problem = "volume: stack shop: the standby on n3 has a problem" // these nodes cannot copy
+	runScenarios(t, []scenario{
+		{name: "one home", cause: withShop(0, "id4", "id4")},
+		{name: "two homes", cause: withShop(0, "id4", "id5"), notes: []string{"volume: shop needs 2 machines"}},
+		{name: "lost home", cause: withShop(2, "id9", "id9"), faults: []string{"volume: removed from the swarm: v0 and v1"}},
+		{name: "standby", cause: withShop(2, "id4", "id4"), notes: []string{problem}},
+		{name: "partly protected", cause: withShop(1, "id4", "id4"), notes: []string{problem, "volume: no copy of v1"}},
 	})
 }

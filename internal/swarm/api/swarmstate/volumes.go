@@ -12,6 +12,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/multiengine/state"
+	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -30,10 +31,9 @@ func (s *State) Volume(name string) *state.VolumeRecord {
 	const choose = "see skep volume ls, and choose the current copy: skep volume use %[1]s NODE"
 	switch {
 	case r.State == localvolume.Missing:
-		out.Undecided = vanished(r)
+		out.Undecided = vanished(v, r)
 	case r.State == localvolume.Placed && v.Nodes.Get(out.NodeID) == nil:
-		out.Undecided = fmt.Sprintf("volume %s has its data on node %s, which was removed; let that machine join "+
-			"again, or start with an empty one: skep volume give-up %[1]s", name, r.Node)
+		out.Undecided = fmt.Sprintf("volume %s has its data on node %s, which was removed; %s", name, r.Node, volumes.WaysOut(v, nil, r))
 	case r.Unverified:
 		out.Undecided = fmt.Sprintf("not all nodes have reported their copies of volume %s; wait, or "+choose, name)
 	case r.State != localvolume.Placed && r.State != localvolume.GivenUp:
@@ -48,9 +48,10 @@ func (s *State) Volume(name string) *state.VolumeRecord {
 	return out
 }
 
-func vanished(r *localvolume.Record) string {
-	return fmt.Sprintf("volume %s has vanished from node %s; mount its disk, or restore it and run "+
-		"skep volume use %[1]s %[2]s, or start with an empty one: skep volume give-up %[1]s", r.Name, r.Node)
+// vanished describes data that its home lacks. The record may not show that yet.
+func vanished(v *store.View, r *localvolume.Record) string {
+	r.State = localvolume.Missing
+	return fmt.Sprintf("volume %s has vanished from node %s; %s", r.Name, r.Node, volumes.WaysOut(v, nil, r))
 }
 
 // CheckHome implements state.Swarm.
@@ -68,7 +69,7 @@ func (s *State) CheckHome(ctx context.Context, name string) error {
 	case err != nil:
 		return state.Errorf(errdefs.ErrUnavailable, "volume %s cannot be checked: %v", name, err)
 	case !r.Matches(found):
-		return errdefs.ErrConflict.WithMessage(vanished(r))
+		return errdefs.ErrConflict.WithMessage(vanished(v, r))
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -14,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // This file places tasks with local volumes. Each of them is a group of its own, because each may have its
@@ -162,74 +162,51 @@ func restrictionReason(r *localvolume.Record, where, node string) extension.Wait
 	return extension.VolumeWait(r.Name, "", fmt.Sprintf(format, r.Name, where, node))
 }
 
-// moveCommand says how a user takes a volume to a node.
-func moveCommand(r *localvolume.Record, node string) string {
-	if localvolume.IsDirectory(r.Name) {
-		return fmt.Sprintf("stop its services, copy the directory, and run skep volume use %s %s", r.Name, node)
-	}
-	return fmt.Sprintf("skep volume move %s %s", r.Name, node)
-}
-
 // explainVolumeNode is explainSite for a task that cannot run on the only node with its data. obstacle, unless
 // empty, is why planVolumeMoves has not moved the data.
 func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle string) extension.Wait {
 	t, site, n := g.tasks[0], g.site, view.Nodes.Get(g.site.Node)
 	record, home := site.Record, site.Record.Node
 	service := t.GetServiceAnnotations().GetName()
-	first := record
-	if i := slices.IndexFunc(site.Volumes, localvolume.IsDirectory); i >= 0 { // no volume moves away from it
-		first = cmp.Or(volumes.Get(view, site.Volumes[i]), record)
-	}
-	move := "move the data: " + moveCommand(first, "NODE")
-	unprotected := slices.DeleteFunc(slices.Clone(site.Volumes), func(name string) bool {
-		return volumes.StandbyOf(view, name) != nil
-	})
-	leave := "start without the data: skep volume give-up " + strings.Join(unprotected, " ")
-	leave = volumes.LastResort(view, leave, record.Name)
 	separate := record.SeparateCopy(service)
 	if separate != nil {
 		home = separate.Node
 	}
-	isReady := n.GetStatus().GetState() == swarmv1.NodeStatus_READY
-	if separate != nil || (isReady && !extension.CapabilitiesOf(n.GetDescription()).MovesVolumes) {
-		leave = "start without the data: docker service update --label-add " + volumes.LeaveLabel + " " + service
-		move = leave
-	}
-	var problem, remedy string
+	var problem, repair string
 	switch availability := n.GetSpec().GetAvailability(); {
 	case separate == nil && volumes.HasRejoined(view, home):
 		problem = "is down, and a new node has its hostname"
-		remedy = fmt.Sprintf("if that has the data: skep volume use %s %s, or %s", record.Name, home, leave)
+	case separate != nil && tasks.NodeDown(n):
+		problem, repair = "is down", "bring the node back"
 	case n == nil:
-		problem, remedy = "was removed from the swarm", "let the machine join again, or "+leave
+		problem = "was removed from the swarm"
 	case tasks.NodeDown(n):
-		problem, remedy = "is down", "bring the node back, or "+leave
-	case !isReady:
-		problem, remedy = "is not connected", "bring the node back, or "+leave
+		problem = "is down"
+	case n.GetStatus().GetState() != swarmv1.NodeStatus_READY:
+		problem, repair = "is not connected", "bring the node back"
 	case extension.ShutdownOf(n) != extension.NoShutdown:
-		problem, remedy = "is shutting down", "the task starts when the node is back"
+		problem, repair = "is shutting down", "the task starts when the node is back"
 	case site.Apart != nil:
 		problem = fmt.Sprintf("lacks the volume %s: that is on %s", site.Apart.Name, site.Apart.Node)
-		remedy = "bring them together: "
-		// A move may part the volume from others that the task only reads. That is still easier than copying a directory.
-		if len(site.Volumes) == 1 || localvolume.IsDirectory(site.Apart.Name) {
-			remedy += moveCommand(record, site.Apart.Node.String()) + ", or "
-		}
-		remedy += moveCommand(site.Apart, home.String())
 	case availability == swarmv1.NodeSpec_DRAIN:
-		problem, remedy = "is drained", "make the node active again, or "+move
+		problem, repair = "is drained", "make the node active again"
 	case !volumes.MeetsConstraints(t.GetSpec(), n):
-		problem, remedy = "does not meet the constraints", "change them, or "+move
+		problem, repair = "does not meet the constraints", "change them"
 	case availability == swarmv1.NodeSpec_PAUSE:
-		problem, remedy = "is paused", "make the node active again, or "+move
+		problem, repair = "is paused", "make the node active again"
 	case site.Excludes(site.Node) != nil:
 		return restrictionReason(site.Excludes(site.Node), "the home of the volume "+record.Name, home.String())
 	case g.requirements.MissingPlugin(n) != "":
-		problem, remedy = "lacks the "+g.requirements.MissingPlugin(n), "install it there, or "+move
+		problem, repair = "lacks the "+g.requirements.MissingPlugin(n), "install it there"
 	default:
 		why := cs.nodes.ExplainOn(g.requirements, n.GetId()).Reason()
-		problem, remedy = "cannot run the task ("+why+")", "make room there, or "+move
+		problem, repair = "cannot run the task ("+why+")", "make room there"
 	}
+	ways := waysOut(view, g)
+	if repair != "" {
+		ways = slices.Insert(ways, 0, volumestatus.Way{Kind: volumestatus.Repair, Text: repair})
+	}
+	remedy := cmp.Or(ways.String(), "no node can take both now, and skep volume move says why")
 	if obstacle != "" {
 		problem += "; it was not moved: " + obstacle
 	}
@@ -239,4 +216,27 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 	}
 	text := fmt.Sprintf("%s on %s, which %s; %s", record.Name, home, problem, remedy)
 	return extension.VolumeWait(record.Name, site.Node, text)
+}
+
+// waysOut returns the ways out for the task of g, which cannot run on the only node with its data.
+func waysOut(view *store.View, g *group) volumestatus.Ways {
+	t, site, home := g.tasks[0], g.site, view.Nodes.Get(g.site.Node)
+	service := t.GetServiceAnnotations().GetName()
+	isReady := home.GetStatus().GetState() == swarmv1.NodeStatus_READY
+	// No command of skep volume takes a separate copy elsewhere, or the data of a node that cannot copy.
+	isStuck := isReady && site.Apart == nil && !extension.CapabilitiesOf(home.GetDescription()).MovesVolumes
+	if isStuck || site.Record.SeparateCopy(service) != nil {
+		command := "docker service update --label-add " + volumes.LeaveLabel + " " + service
+		return volumestatus.Ways{{Kind: volumestatus.GiveUp, Text: "start without the data", Command: command}}
+	}
+	var records []*localvolume.Record
+	for _, name := range site.Volumes {
+		records = append(records, cmp.Or(volumes.Get(view, name), site.Record))
+	}
+	if site.Apart != nil && isReady {
+		records = append(records, site.Apart)
+	}
+	return volumes.WaysOut(view, func(n *swarmv1.Node) bool {
+		return isReady && volumes.MeetsConstraints(t.GetSpec(), n) && g.requirements.MissingPlugin(n) == ""
+	}, records...)
 }

@@ -193,7 +193,7 @@ func TestRun_namesThePluginThatTheNodeWithTheDataLacks(t *testing.T) {
 		})
 	})
 	s.create(all...)
-	const want = "data on b, which lacks the volume plugin ceph; install it there, or "
+	const want = "data on b, which lacks the volume plugin ceph; install it there; or "
 	if got := s.settled().Tasks.Get("db.1").GetStatus().GetErr(); !strings.Contains(got, want) {
 		t.Errorf("the task waits with %q, want %q", got, want)
 	}

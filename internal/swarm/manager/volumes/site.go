@@ -191,12 +191,9 @@ func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, s
 	case r.PerNode && !m.Writes:
 		s.restrict(r)
 	case len(r.Silent) > 0:
-		s.wait(r, "which may have data on %s, where the engine does not answer; mend that, choose a copy: "+
-			"skep volume use %s NODE, or start with an empty one: skep volume give-up %[2]s", nodeList(r.Silent), r.Name)
+		s.wait(r, "which may have data on %s, where the engine does not answer; %s", nodeList(r.Silent), WaysOut(v, nil, r))
 	case r.State == localvolume.Missing:
-		s.wait(r, "which has vanished from %s, or is no longer the same copy; mount its disk, "+
-			"or find the current data (see skep volume ls) and run skep volume use %s NODE, or %s",
-			r.Node, r.Name, LastResort(v, "start with an empty one: skep volume give-up "+r.Name, r.Name))
+		s.wait(r, "which has vanished from %s, or is no longer the same copy; %s", r.Node, WaysOut(v, nil, r))
 	case r.Unverified, r.State == localvolume.GivenUp && !r.Surveyed:
 		s.Unknown = true
 	case r.State == localvolume.Placed && m.Writes && r.Writer != "":
@@ -212,7 +209,7 @@ func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, s
 		for _, c := range r.Copies {
 			nodes = append(nodes, c.Node)
 		}
-		s.wait(r, "which has data on %s; choose the current copy: skep volume use %s NODE", nodeList(nodes), r.Name)
+		s.wait(r, "which has data on %s; %s", nodeList(nodes), WaysOut(v, nil, r))
 	}
 }
 

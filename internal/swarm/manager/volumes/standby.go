@@ -20,7 +20,7 @@ func Standbys(v *store.View) (all []*localvolume.Standby) {
 			continue
 		}
 		if n := RejoinedAs(v, s.Node); n != nil {
-			s.Node = localvolume.NodeOf(n)
+			s.Node, s.Inherited = localvolume.NodeOf(n), s.Time
 		}
 		all = append(all, s)
 	}
@@ -111,13 +111,8 @@ func DescribeStandby(v *store.View, s *localvolume.Standby) *volumestatus.Standb
 	}
 	return &volumestatus.Standby{
 		Node: new(DescribeNode(v, s.Node)), Volumes: s.Volumes(), Time: s.Time,
-		Sent: s.LastRound.Sent, Frozen: s.LastRound.Frozen,
+		Sent: s.LastRound.Sent, Frozen: s.LastRound.Frozen, Unconfirmed: !s.Time.IsZero() && s.Time.Equal(s.Inherited),
 	}
-}
-
-// LastResort returns the way out if the data of a volume is lost: its standby, or else otherwise.
-func LastResort(v *store.View, otherwise, volume string) string {
-	return cmp.Or(DescribeStandby(v, StandbyOf(v, volume)).Offer(volume), otherwise)
 }
 
 // CheckFailover returns the standby of a volume, or the reason why it cannot become the current data now.

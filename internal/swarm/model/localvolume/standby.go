@@ -24,6 +24,9 @@ type Standby struct {
 	// Time is the start of the last complete round, or zero. The copy has all that was written before.
 	Time      time.Time `json:"time,omitzero"`
 	LastRound RoundCost `json:"lastRound,omitzero"`
+	// Inherited is the value of Time when Node took the place of a former node with its hostname. Until a round changes
+	// Time, nothing shows that Node has the files.
+	Inherited time.Time `json:"inherited,omitzero"`
 	// Error says why the round after that one has failed. Unfit is the time of that failure if it is due to Node.
 	Error string    `json:"error,omitempty"`
 	Unfit time.Time `json:"unfit,omitzero"`

@@ -52,18 +52,17 @@ type Standby struct {
 	// Sent is the bytes of the last round, and Frozen how long it has frozen the writers.
 	Sent   int64
 	Frozen time.Duration
+	// Unconfirmed is set if the copy went to a former node with the hostname of Node, which may have another disk.
+	Unconfirmed bool `json:",omitempty"`
 	// Stale is set if it is much older than its interval, or cannot be made.
 	Stale bool
 	// Problem says why it is not being renewed, or why its node lacks an image. It may be empty.
 	Problem string `json:",omitempty"`
 }
 
-// Offer returns the words that offer a failover, or "" if s is nil or has no copy.
-func (s *Standby) Offer(volume string) string {
-	if s == nil || s.Time.IsZero() {
-		return ""
-	}
-	return fmt.Sprintf("continue on %s with the data of %s: skep volume failover %s", s.Node, s.TimeText(), volume)
+// HasCopy reports whether a node of the swarm is known to have a complete copy. s may be nil.
+func (s *Standby) HasCopy() bool {
+	return s != nil && !s.Time.IsZero() && !s.Unconfirmed && !s.Node.Removed
 }
 
 // TimeText returns Time for people.

@@ -38,6 +38,8 @@ type Volume struct {
 	Apart []Apart `json:",omitempty"`
 	// Standby is set if the volume has one, or should.
 	Standby *Standby `json:",omitempty"`
+	// Ways are the ways out if the volume has a Problem. They are for all that its stack has lost with it.
+	Ways Ways `json:",omitempty"`
 	// Move is the move in progress, and LastMove the result of the one before.
 	Move     *Move       `json:",omitempty"`
 	LastMove *MoveResult `json:",omitempty"`

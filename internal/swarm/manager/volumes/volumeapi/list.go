@@ -115,6 +115,9 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 	if r.Node.ID != "" {
 		v.Current = copyOn(r.Node)
 	}
+	if v.Problem() != "" {
+		v.Ways = volumes.WaysOut(c.view, nil, r)
+	}
 	for i, recorded := range r.Copies {
 		if r.CopyOn(recorded.Node.ID) != &r.Copies[i] {
 			continue // a separate copy has an entry for each of its services

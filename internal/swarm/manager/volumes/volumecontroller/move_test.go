@@ -172,7 +172,7 @@ func TestDrain_leavesALargeVolumeAndNamesTheCommand(t *testing.T) {
 		large := strings.Repeat("x", moveLimit+1)
 		s.fill("n1", "data", large)
 		s.setAvailability("n1", swarmv1.NodeSpec_DRAIN)
-		s.wantWaiting("db", "on n1, which is drained", "more than 100B (--volume-move-limit)", "skep volume move data NODE")
+		s.wantWaiting("db", "on n1, which is drained", "more than 100B (--volume-move-limit)", "skep volume move data n2")
 		before := s.store.View().Version()
 		s.pass(10 * time.Minute)
 		if writes := s.store.View().Version() - before; writes > 10 {

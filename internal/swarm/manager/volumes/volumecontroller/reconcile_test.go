@@ -414,7 +414,7 @@ func TestVolumes_onTwoNodesKeepTheirReplicaWaiting(t *testing.T) {
 		s.fill("n1", "data", "rows")
 		s.fill("n2", "Data", "log")
 		s.deploy("db", mounting("data", "Data"))
-		s.wantWaiting("db", "skep volume move Data n1")
+		s.wantWaiting("db", "skep volume move data n2")
 		if err := s.startMove(volumes.MoveRequest{Volume: "Data", To: "n1"}); err != nil {
 			s.Fatal(err)
 		}

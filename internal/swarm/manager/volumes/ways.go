@@ -1,0 +1,176 @@
+package volumes
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// WaysOut returns what a user can do about data that a task cannot get, the least lossy first. It offers a command
+// only if the managers' checks for that command pass now. Tasks, lists, the doctor and the UI all show this result.
+//
+// The first record tells what is wrong. If its data is at hand, the only way out is a move of all records to one node
+// that suits the task. suits may be nil.
+func WaysOut(v *store.View, suits func(*swarmv1.Node) bool, records ...*localvolume.Record) volumestatus.Ways {
+	r, a := records[0], newAdvice(v, records)
+	switch home := v.Nodes.Get(Successor(v, r.Node.ID)); {
+	case r.State == localvolume.Placed && HasRejoined(v, r.Node) && tasks.NodeDown(home):
+		a.offer(volumestatus.UseCopy, "use the data on the new node, if you have put it there", r.Name+" "+r.Node.String())
+	case r.State == localvolume.Placed && home == nil:
+		a.offer(volumestatus.Repair, "let the machine join again")
+	case r.State == localvolume.Placed && tasks.NodeDown(home):
+		a.offer(volumestatus.Repair, "bring the node back")
+	case len(r.Silent) > 0:
+		a.offer(volumestatus.Repair, "mend that engine")
+		a.offer(volumestatus.UseCopy, "choose a copy", r.Name+" NODE")
+	case r.State == localvolume.Missing:
+		a.offer(volumestatus.Repair, "mount its disk")
+		a.offer(volumestatus.UseCopy, "name the node that has the current data", r.Name+" NODE")
+	case r.State == localvolume.Placed:
+		a.offerMove(Users(v), suits)
+		return a.ways
+	default:
+		a.offer(volumestatus.UseCopy, "choose the current copy", r.Name+" NODE")
+		return a.ways
+	}
+	a.addLostWith(r)
+	a.offerFailovers()
+	if !slices.ContainsFunc(a.records, func(r *localvolume.Record) bool { return CheckIdle(v, r, "") != nil }) {
+		a.offerOlderCopy()
+		a.offerImport()
+		a.offer(volumestatus.GiveUp, "start without the data", strings.Join(NamesOf(a.records), " "))
+	}
+	return a.ways
+}
+
+// advice collects the ways out for some records.
+type advice struct {
+	view    *store.View
+	records []*localvolume.Record
+	// ofStack has all records with a home of the stack that the first record belongs to.
+	ofStack []*localvolume.Record
+	ways    volumestatus.Ways
+}
+
+func newAdvice(v *store.View, records []*localvolume.Record) *advice {
+	a := &advice{view: v, records: slices.Clone(records)}
+	if stack := records[0].Stack; stack != "" {
+		isOther := func(r *localvolume.Record) bool { return r.Stack != stack || r.Node.ID == "" }
+		a.ofStack = slices.DeleteFunc(slices.Collect(All(v)), isOther)
+	}
+	return a
+}
+
+// offer adds a way. Each of the arguments is for one run of the command of skep volume that kind names.
+func (a *advice) offer(kind volumestatus.WayKind, text string, arguments ...string) {
+	var commands []string
+	for _, args := range arguments {
+		commands = append(commands, fmt.Sprintf("skep volume %s %s", kind, args))
+	}
+	a.ways = append(a.ways, volumestatus.Way{Kind: kind, Text: text, Command: strings.Join(commands, " && ")})
+}
+
+// arguments returns each name with a suffix, or --stack with that suffix if a.records has all data of the stack.
+// Otherwise --stack would also move or replace data that has no problem.
+func (a *advice) arguments(names []string, suffix string) (all []string) {
+	isForeign := func(r *localvolume.Record) bool { return r.Owner != "" && r.Stack != a.ofStack[0].Stack }
+	hasAll := len(a.ofStack) > 0 && len(recordsExcept(a.ofStack, NamesOf(a.records))) == 0
+	if hasAll && !slices.ContainsFunc(a.records, isForeign) {
+		return []string{"--stack " + a.ofStack[0].Stack + suffix}
+	}
+	for _, name := range names {
+		all = append(all, name+suffix)
+	}
+	return all
+}
+
+// addLostWith adds the data that the stack has lost together with r. So all its tasks and volumes get the same advice.
+func (a *advice) addLostWith(r *localvolume.Record) {
+	for _, other := range recordsExcept(a.ofStack, NamesOf(a.records)) {
+		if other.Node.ID == r.Node.ID && other.State == r.State && len(other.Silent) == len(r.Silent) {
+			a.records = append(a.records, other)
+		}
+	}
+	slices.SortFunc(a.records, func(x, y *localvolume.Record) int { return cmp.Compare(x.Name, y.Name) })
+}
+
+// offerFailovers adds a way for each standby. If its failover would be refused, the way names the obstacle: a user
+// must not give data up without knowing of its copy.
+//
+// If the standbys have only a part of the data, a.records keeps only the rest, for the ways that lose more.
+func (a *advice) offerFailovers() {
+	rest := a.records
+	for _, r := range a.records {
+		stored := StandbyOf(a.view, r.Name)
+		if stored == nil || a.view.Nodes.Get(stored.Node.ID) == nil || !slices.Contains(rest, r) {
+			continue
+		}
+		usable, err := CheckFailover(a.view, r.Name)
+		s := DescribeStandby(a.view, cmp.Or(usable, stored))
+		rest = recordsExcept(rest, s.Volumes)
+		text := fmt.Sprintf("continue on %s with the data of %s, and lose later writes", s.Node, s.TimeText())
+		if s.Unconfirmed {
+			text += " (only if that new node has the disk of the former one)"
+		}
+		switch lacking := NamesOf(recordsExcept(a.records, s.Volumes)); {
+		case err != nil:
+			a.offer(volumestatus.Repair, fmt.Sprintf("make the copy of %s usable (%v)", s.TimeText(), err))
+		case len(lacking) > 0:
+			a.offer(volumestatus.Failover, text+" (this copy lacks "+words.List(lacking)+")", r.Name)
+		default:
+			a.offer(volumestatus.Failover, text, a.arguments([]string{r.Name}, "")...)
+		}
+	}
+	if len(rest) > 0 {
+		a.records = rest
+	}
+}
+
+func recordsExcept(records []*localvolume.Record, names []string) []*localvolume.Record {
+	return slices.DeleteFunc(slices.Clone(records), func(r *localvolume.Record) bool { return slices.Contains(names, r.Name) })
+}
+
+// offerOlderCopy offers the node with the latest recorded copies of all the data. An untracked volume of the same name
+// is no copy: an engine creates an empty one for any container that names it.
+func (a *advice) offerOlderCopy() {
+	for _, c := range slices.Backward(a.records[0].Copies) {
+		var arguments []string
+		for _, r := range a.records {
+			if there := r.CopyOn(c.Node.ID); there != nil && there.Origin != localvolume.Separate && !there.Requested {
+				arguments = append(arguments, r.Name+" "+c.Node.String())
+			}
+		}
+		if len(arguments) == len(a.records) && !tasks.NodeDown(a.view.Nodes.Get(c.Node.ID)) {
+			a.offer(volumestatus.UseCopy, "go back to the older copy on "+c.Node.String(), arguments...)
+			return
+		}
+	}
+}
+
+// offerImport leaves the choice of the node to the import, unless no node could run the owner of the data.
+func (a *advice) offerImport() {
+	flags, owner := " -i FILE --node NODE", a.view.Services.ByName(a.records[0].Owner)
+	for n := range a.view.Nodes.All() {
+		isActive := !tasks.NodeDown(n) && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
+		if isActive && CopiesLive(n) && MeetsConstraints(owner.GetSpec().GetTask(), n) {
+			flags = " -i FILE"
+		}
+	}
+	a.offer(volumestatus.Import, "go back to a backup", a.arguments(NamesOf(a.records), flags)...)
+}
+
+// NamesOf returns the names of some records.
+func NamesOf(records []*localvolume.Record) (names []string) {
+	for _, r := range records {
+		names = append(names, r.Name)
+	}
+	return names
+}

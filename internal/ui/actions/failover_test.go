@@ -1,0 +1,21 @@
+package actions
+
+import (
+	"testing"
+
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+	"github.com/skep/skep/internal/ui/model"
+)
+
+func TestFailOver_statesItsConsequence(t *testing.T) {
+	const action = "stack/shop/failover"
+	pageWith := func(kind volumestatus.WayKind) *page {
+		return movePage(t, func(v *volumestatus.Volume, view *model.View) {
+			v.Stack, v.Current.Node.Down = "shop", true
+			v.Ways, v.Standby = volumestatus.Ways{{Kind: kind, Text: "lose an hour"}}, &volumestatus.Standby{}
+			view.Volumes = []*model.Volume{{Status: v}}
+		})
+	}
+	wantDialogs(t, pageWith(volumestatus.Failover), map[string][]string{action: {"will lose an hour", "Make sure that n2 is off"}})
+	wantRefusals(t, pageWith(volumestatus.GiveUp), map[string]string{action: "a complete copy"})
+}
