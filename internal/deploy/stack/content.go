@@ -21,6 +21,14 @@ const (
 	Config Kind = "config"
 )
 
+// limit returns the least number of bytes that managers refuse.
+func (k Kind) limit() int {
+	if k == Secret {
+		return validate.MaxSecretSize
+	}
+	return validate.MaxConfigSize
+}
+
 // Content is a secret or a config. An external one has only its kind and name.
 type Content struct {
 	Kind       Kind
@@ -71,10 +79,7 @@ func (t *translator) addContent(kind Kind, key string, given types.FileObjectCon
 }
 
 func (t *translator) readContent(kind Kind, given types.FileObjectConfig) (data []byte, err error) {
-	limit := validate.MaxConfigSize
-	if kind == Secret {
-		limit = validate.MaxSecretSize
-	}
+	limit := kind.limit()
 	switch {
 	case given.File != "":
 		data, err = t.readUpTo(given.File, limit)

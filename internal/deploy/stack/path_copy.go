@@ -6,17 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path"
 	"regexp"
 	"runtime"
 	"slices"
 
+	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/deploy/projectpath"
-	"github.com/skep/skep/internal/swarm/manager/control/validate"
 )
 
 // The limits of a directory that becomes configs.
@@ -34,10 +33,16 @@ const (
 
 // mountedFile is a file below the source of a bind mount.
 type mountedFile struct {
-	name string // relative to the source, with slashes; empty for the source itself
+	fileAccess
+	key  projectpath.Key
+	kind Kind
 	data []byte
-	mode os.FileMode
+	// isPrivate is set if the user has closed the file to others.
+	isPrivate bool
 }
+
+// fileAccess is the path, owner and mode of a file in a container.
+type fileAccess = swarm.SecretReferenceFileTarget
 
 // isDataFile reports whether a file that is mounted writable looks like data, such as a database or a store of keys.
 // Many Compose files mount their configuration without :ro.
@@ -46,16 +51,17 @@ func (m *pathMount) isDataFile() bool {
 		return m.info.Size() == 0
 	}
 	files, err := m.read()
-	isPrivate := m.info.Mode().Perm()&0o044 == 0
+	isPrivate := err == nil && files[0].kind == Secret && m.info.Mode().Perm()&0o044 == 0
 	return err != nil || isPrivate || m.info.Size() == 0 || bytes.ContainsRune(files[0].data, 0)
 }
 
-// wasCopy reports whether the deployed service has configs in place of the mount.
+// wasCopy reports whether the deployed service has copies in place of the mount.
 func (m *pathMount) wasCopy() bool {
-	c := m.service.deployed()
-	isFile := func(r *swarm.ConfigReference) bool { return r.File != nil && r.File.Name == m.Target }
+	kind, _ := m.service.deployedCopy(m.Target)
+	// A private file without :ro is data, also if the service has had it as a secret.
+	isFile := kind == Config || kind == Secret && m.ReadOnly
 	isDirectory := func(o mount.Mount) bool { return o.Target == m.Target && o.Type == mount.TypeTmpfs && o.ReadOnly }
-	return slices.ContainsFunc(c.Configs, isFile) || slices.ContainsFunc(c.Mounts, isDirectory)
+	return isFile || slices.ContainsFunc(m.service.deployed().Mounts, isDirectory)
 }
 
 // tryCopy reads the source of a mount if it is to become configs, which tie a task to no node. That is so for small
@@ -96,7 +102,7 @@ func (t *translator) tryCopy(m *pathMount, isPlaced bool) bool {
 		t.warn("service %s keeps its copy of %s, and does not see what others write there; "+
 			"to share it, first run docker service rm %s", w.Name, m.key, w.scoped(w.Name))
 	case !m.ReadOnly:
-		t.note("service %s gets a read-only copy of %s; to write to it, mount its directory", w.Name, m.key)
+		t.warn("service %s gets a read-only copy of %s; add :ro, or, to write to it, put it into a directory and mount that", w.Name, m.key)
 	}
 	return err == nil
 }
@@ -114,18 +120,21 @@ func (m *pathMount) read() (files []mountedFile, err error) {
 			return err
 		case !info.Mode().IsRegular():
 			return fmt.Errorf("%s is no regular file", entry.Name())
-		case info.Size() >= validate.MaxConfigSize:
-			return fmt.Errorf("%s has %d KiB or more", entry.Name(), validate.MaxConfigSize>>10)
 		}
 		if size += int(info.Size()); len(files) == maxFiles || size > maxDirectorySize {
 			return fmt.Errorf("it has more than %d files or %d MiB: put them into the image", maxFiles, maxDirectorySize>>20)
 		}
-		f := mountedFile{mode: 0o444}
+		name, _ := projectpath.Key(file).In(projectpath.Key(m.name))
+		f := mountedFile{key: m.key.Join(name), kind: Config}
+		f.fileAccess = fileAccess{Name: path.Join(m.Target, name), UID: "0", GID: "0", Mode: 0o444}
 		// Windows has no executable bit. As with docker build, all files from there are executable.
 		if info.Mode()&0o100 != 0 || runtime.GOOS == "windows" {
-			f.mode = 0o555
+			f.Mode = 0o555
 		}
-		f.name, _ = projectpath.Key(file).In(projectpath.Key(m.name))
+		m.service.chooseAccess(&f, info)
+		if info.Size() >= int64(f.kind.limit()) {
+			return fmt.Errorf("%s has %d KiB or more", entry.Name(), f.kind.limit()>>10)
+		}
 		f.data, err = fs.ReadFile(m.files, file)
 		files = append(files, f)
 		return err
@@ -133,7 +142,7 @@ func (m *pathMount) read() (files []mountedFile, err error) {
 	return files, err
 }
 
-// addCopies gives the container the files of a mount as configs.
+// addCopies gives the container the files of a mount as configs and secrets.
 func (w *workload) addCopies(m *pathMount) {
 	if !m.isFile() {
 		// Like the bind mount, this hides the image's files in that directory.
@@ -142,18 +151,40 @@ func (w *workload) addCopies(m *pathMount) {
 	}
 	c := w.spec.TaskTemplate.ContainerSpec
 	for _, f := range m.copies {
-		target := path.Join(m.Target, f.name)
-		if w.hidesTarget(m.Target, target) {
+		isListed := slices.ContainsFunc(w.Secrets, func(s types.ServiceSecretConfig) bool { return s.Target == f.Name })
+		if isListed || w.hidesTarget(m.Target, f.Name) {
 			continue
 		}
-		name := w.mountedName(target)
-		content := Content{Kind: Config, Name: name, Data: f.data, Labels: w.labels(nil)}
+		name := w.mountedName(f.Name)
+		content := Content{Kind: f.kind, Name: name, Data: f.data, Labels: w.labels(nil)}
 		if len(f.data) == 0 {
 			content.Data, content.Templating = []byte(emptyTemplate), templateDriver
 		}
-		w.contents[string(Config)+" "+name] = content
-		file := &swarm.ConfigReferenceFileTarget{Name: target, UID: "0", GID: "0", Mode: f.mode}
-		c.Configs = append(c.Configs, &swarm.ConfigReference{ConfigName: name, File: file})
+		w.contents[string(f.kind)+" "+name] = content
+		if f.kind == Secret {
+			c.Secrets = append(c.Secrets, &swarm.SecretReference{SecretName: name, File: &f.fileAccess})
+		} else {
+			c.Configs = append(c.Configs, &swarm.ConfigReference{ConfigName: name, File: new(swarm.ConfigReferenceFileTarget(f.fileAccess))})
+		}
+		w.explainCopy(m, f)
+	}
+}
+
+// explainCopy says where the copy of a file may not act like the mount.
+func (w *workload) explainCopy(m *pathMount, f mountedFile) {
+	asSecret := "list " + f.key.String() + " in the service's secrets, with the target " + f.Name
+	if f.isPrivate && f.kind == Config {
+		w.warn("service %s: %s is private, but was deployed as a config, which clients can read; %s", w.Name, f.key, asSecret)
+	} else if f.Mode&othersRead == 0 {
+		w.note("service %s gets a secret with owner %s:%s and mode %o; to set others, %s", w.Name, f.UID, f.GID, f.Mode, asSecret)
+	}
+	switch {
+	case w.target.Here.Dir == "" || w.target.Tracked[f.key]:
+	case slices.Contains([]string{".crt", ".cer", ".pem", ".key"}, path.Ext(f.Name)):
+		w.warn("service %s gets a copy of %s, which only a deploy renews. If this machine renews it, mount %s instead; else %s",
+			w.Name, m.key, m.Source, asSecret)
+	default:
+		w.note("service %s gets a copy of %s, and sees changes only after a deploy", w.Name, m.key)
 	}
 }
 

@@ -136,7 +136,8 @@ func (t *translator) filesOf(m *pathMount) *projectpath.Files {
 		}
 	}
 	f.IsSupplied = func(key projectpath.Key) bool {
-		return !t.isWritten(key) || t.target.Tracked[key] || slices.Contains(mountPoints, key)
+		isRoot := key == m.key && !m.isFile() // a supplied root tells the node that the volume is no data
+		return !t.isWritten(key) || (t.target.Tracked[key] && !isRoot) || slices.Contains(mountPoints, key)
 	}
 	f.IsApart = func(key projectpath.Key) bool {
 		place, hasPlace := t.layout.Places[key]

@@ -3,6 +3,7 @@ package stack_test
 import (
 	"encoding/json"
 	"flag"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/composefile/composetest"
+	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/docker/apiversion"
 )
@@ -43,7 +45,16 @@ func TestNew_translatesEveryKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := stack.New(project, skep())
+	target := skep()
+	target.Tracked = map[projectpath.Key]bool{} // so that the umask of the checkout does not matter
+	err = fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, err error) error {
+		target.Tracked[projectpath.Key(name)] = true
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := stack.New(project, target)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@
 package composetest
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -9,7 +10,7 @@ import (
 	"github.com/skep/skep/internal/deploy/composefile"
 )
 
-// Write writes files into a new directory, and returns it.
+// Write writes files into a new directory, and returns it. All can read them, except the one named private.
 func Write(tb testing.TB, files map[string]string) string {
 	tb.Helper()
 	dir := tb.TempDir()
@@ -18,7 +19,11 @@ func Write(tb testing.TB, files map[string]string) string {
 		if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 			tb.Fatal(err)
 		}
-		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		mode := os.FileMode(0o644)
+		if name == "private" {
+			mode = 0o600
+		}
+		if err := errors.Join(os.WriteFile(path, []byte(content), mode), os.Chmod(path, mode)); err != nil {
 			tb.Fatal(err)
 		}
 	}

@@ -23,7 +23,8 @@ type Found struct {
 // [FilesResponse]. The query has "stack", and "node": the ID of the node that becomes the home if there is no data yet.
 //
 // A volume without data gets all entries, or none. In any other volume, only the supplied entries count: they replace
-// and remove what earlier archives have supplied, but nothing that a container has written.
+// and remove what earlier archives have supplied, but nothing that a container has written. Files keep the owner and
+// mode that they have in the volume, unless the root of the archive is supplied too.
 const FilesSuffix = "/files"
 
 // SuppliedRecord is the PAX record that marks a supplied entry of the archive, with the value "1".

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -20,17 +19,26 @@ const maxKept = 20
 // other content. Containers may use the volume meanwhile: each step works on one name in an open directory, and
 // follows no link. Another call completes one that has failed.
 func (p Project) Merge(ctx context.Context) (kept []string, err error) {
-	staged, err := readEntry(file{unix.AT_FDCWD, filepath.Join(p.Dir, TreeName), notOpen}, ".")
+	dir, err := os.Open(p.Dir) // a mark is read through the directory of its file
 	if err != nil {
 		return nil, err
 	}
-	var m merger
+	defer dir.Close()
+	staged, err := readEntry(file{int(dir.Fd()), TreeName, notOpen}, ".")
+	if err != nil {
+		return nil, err
+	}
+	m := merger{isData: staged.mark == mark{}}
 	volume := &entry{file: file{unix.AT_FDCWD, p.Volume, notOpen}, inVolume: "."}
 	err = m.mergeDir(ctx, staged, volume)
 	return m.kept, cmp.Or(err, ctx.Err(), inDir(volume.file, unix.Syncfs))
 }
 
-type merger struct{ kept []string }
+type merger struct {
+	// isData is set if services write to the volume, and so depend on the owners and modes in it.
+	isData bool
+	kept   []string
+}
 
 func (m *merger) mergeDir(ctx context.Context, staged, live *entry) error {
 	err := eachPair(ctx, live, staged, func(live, staged *entry) error {
@@ -56,13 +64,34 @@ func (m *merger) mergeEntry(ctx context.Context, staged, live *entry) error {
 	case live.kind() == 0:
 		return unix.Linkat(staged.dir, staged.name, live.dir, live.name, 0) // unlike a rename, it replaces nothing
 	case live.mark != staged.mark && live.matches(ctx, live.mark):
-		return unix.Renameat(staged.dir, staged.name, live.dir, live.name)
+		return m.replace(staged, live)
 	case live.matches(ctx, staged.mark):
 		return live.setMark(staged.mark) // it may have been restored from a backup, without its mark
 	case len(m.kept) < maxKept:
 		m.kept = append(m.kept, fmt.Sprintf("%.400s", live.inVolume))
 	}
 	return nil
+}
+
+// replace puts a staged file in the place of one that is still as it was supplied. In data, the file keeps its owner
+// and mode, because those of the staged file depend on the checkout. Only the executable bit follows, as in Git.
+func (m *merger) replace(staged, live *entry) error {
+	if m.isData && live.kind() == unix.S_IFREG && staged.kind() == unix.S_IFREG {
+		mode := live.st.Mode & 0o777
+		switch was, is := live.mark.Mode&0o100, staged.mark.Mode&0o100; {
+		case is > was:
+			mode |= mode & 0o444 >> 2
+		case is < was:
+			mode &^= 0o111
+		case live.mark.Sum == staged.mark.Sum:
+			return live.setMark(staged.mark) // a task may have the file open
+		}
+		err := errors.Join(os.Chmod(staged.path(), os.FileMode(mode)), os.Chown(staged.path(), int(live.st.Uid), int(live.st.Gid)))
+		if err != nil {
+			return err
+		}
+	}
+	return unix.Renameat(staged.dir, staged.name, live.dir, live.name)
 }
 
 // addDir creates a directory if it is supplied, or has anything that is.

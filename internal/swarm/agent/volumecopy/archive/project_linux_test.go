@@ -20,7 +20,10 @@ import (
 func tarOf(t *testing.T, entries string) []byte {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
-	for text := range strings.FieldsSeq("./ " + entries) {
+	if !strings.HasPrefix(entries, "-./") {
+		entries = "./ " + entries
+	}
+	for text := range strings.FieldsSeq(entries) {
 		text, isData := strings.CutPrefix(text, "-")
 		text, content, _ := strings.Cut(text, "=")
 		h := &tar.Header{Mode: 0o750, Uid: 7, Gid: 8, ModTime: time.Unix(1000, 0), Size: int64(len(content))}
@@ -103,6 +106,19 @@ func TestMerge_keepsAttributesAndUnchangedFiles(t *testing.T) {
 	}
 	if st.Ino != before.Ino {
 		t.Error("an unchanged file was replaced")
+	}
+}
+
+func TestMerge_keepsOwnersAndModesOnlyInData(t *testing.T) {
+	for root, want := range map[string][2]uint32{"-./ ": {2000, 0o600}, "": {7, 0o750}} {
+		enterVolume(t, "a=1")
+		must(t, errors.Join(os.Chown("a", 2000, 2000), os.Chmod("a", 0o600)))
+		wantMerge(t, root+"a=2", "a=2", "")
+		var st unix.Stat_t
+		must(t, unix.Stat("a", &st))
+		if [2]uint32{st.Uid, st.Mode & 0o777} != want {
+			t.Errorf("root %q: got the owner %d and the mode %o", root, st.Uid, st.Mode)
+		}
 	}
 }
 
