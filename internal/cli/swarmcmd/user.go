@@ -48,7 +48,7 @@ func newUserListCommand() *cobra.Command {
 
 func printUsers(out io.Writer, all []users.Status, now time.Time) error {
 	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(table, "NAME\tROLE\tSTACKS\tNETWORKS\tPORTS\tEXPIRES\tUID")
+	fmt.Fprintln(table, "NAME\tROLE\tSTACKS\tNETWORKS\tPORTS\tEXPIRES\tUID\tPROJECT MOUNTS")
 	list := func(items []string) string { return cmp.Or(strings.Join(items, ","), "-") }
 	for _, u := range all {
 		stacks, expires, uid := list(u.Stacks), expiryOf(&u.Record), "-"
@@ -61,8 +61,8 @@ func printUsers(out io.Writer, all []users.Status, now time.Time) error {
 		if u.Account != nil {
 			uid = fmt.Sprintf("%d on %s", u.Account.UID, u.Node)
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
-			u.Name, u.Role, stacks, list(u.Networks), list(portRanges(u.Ports)), expires, uid)
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%t\n",
+			u.Name, u.Role, stacks, list(u.Networks), list(portRanges(u.Ports)), expires, uid, u.ProjectMounts)
 	}
 	return table.Flush()
 }

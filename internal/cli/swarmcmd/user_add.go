@@ -25,7 +25,7 @@ type userAddFlags struct {
 	role, expires           string
 	stacks, networks, ports []string
 	address, uid, output    string
-	replace                 bool
+	replace, projectMounts  bool
 }
 
 func newUserAddCommand() *cobra.Command {
@@ -63,6 +63,8 @@ grant. The former file then stops working.`,
 		"`NAME` of a network outside the stacks that a deployer's services may join; can be repeated")
 	flags.StringSliceVar(&f.ports, "ports", nil,
 		"`RANGE` of ports that a deployer's services may publish, such as 8080 or 8000-8099; can be repeated")
+	flags.BoolVar(&f.projectMounts, "project-mounts", false,
+		"let a deployer release services with the paths of their project, such as ./data, that an admin has deployed")
 	flags.StringVar(&f.expires, "expires", "",
 		"`DURATION` after which the user expires, such as 12h or 30d; at most 730d (default: 90d; with --uid, never)")
 	flags.StringVar(&f.address, "address", "",
@@ -77,7 +79,7 @@ grant. The former file then stops working.`,
 func (f *userAddFlags) request(name string, isGiven func(flag string) bool) (*users.AddRequest, error) {
 	hasUID := isGiven("uid")
 	req := &users.AddRequest{
-		User:    access.User{Name: name, Role: access.Role(f.role), Stacks: f.stacks, Networks: f.networks},
+		User:    access.User{Name: name, Role: access.Role(f.role), Stacks: f.stacks, Networks: f.networks, ProjectMounts: f.projectMounts},
 		Replace: f.replace, Address: f.address, Account: f.uid,
 	}
 	switch {
@@ -133,7 +135,7 @@ func addAccount(cmd *cobra.Command, manager *skepclient.Client, req *users.AddRe
 	fmt.Fprintf(cmd.OutOrStdout(), "Added the %s %s (expires: %s). The account %s connects with one of:\n"+
 		"  docker -H unix://%[5]s\n  docker -H ssh://ACCOUNT@MANAGER%[5]s\n",
 		added.Role, added.Name, expiryOf(&added.Record), req.Account, added.Socket)
-	printWarnings(cmd, added.Warnings...)
+	printWarnings(cmd, append(added.Warnings, lostGrant(req, &added.Record))...)
 	return nil
 }
 
@@ -171,8 +173,16 @@ func addWithCertificate(cmd *cobra.Command, manager *skepclient.Client, req *use
 	fmt.Fprintf(cmd.ErrOrStderr(), "Added the %s %s at %s (expires: %s).\n"+
 		"The file has a private key. Its user runs: docker context import NAME FILE\n",
 		added.Role, added.Name, issued.Address, expiryOf(&added.Record))
-	printWarnings(cmd, append(added.Warnings, issued.Warning)...)
+	printWarnings(cmd, append(added.Warnings, issued.Warning, lostGrant(req, &added.Record))...)
 	return nil
+}
+
+// lostGrant returns a warning if an older manager has ignored a part of the grant, or "".
+func lostGrant(req *users.AddRequest, stored *users.Record) string {
+	if req.ProjectMounts && !stored.ProjectMounts {
+		return "the manager does not know --project-mounts; upgrade the managers, and add the user again with --replace"
+	}
+	return ""
 }
 
 func printWarnings(cmd *cobra.Command, warnings ...string) {

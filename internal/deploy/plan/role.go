@@ -85,10 +85,13 @@ func (p *planner) checkSpecFor(u *access.User, spec swarm.ServiceSpec, facts acc
 	if container := stored.GetTask().GetContainer(); err == nil && container != nil {
 		container.Secrets, container.Configs = nil, nil
 	}
+	if old := p.existing(spec.Name); old != nil {
+		facts.Stored = p.storedService(old.Spec).GetSpec()
+	}
 	return cmp.Or(err, access.CheckService(u, stored, facts))
 }
 
-// facts returns the networks that the swarm has or will have, by name.
+// facts returns the networks that the swarm has or will have, by name, and the specs of the stack.
 func (p *planner) facts() access.Facts {
 	networks := map[string]*swarmv1.NetworkSpec{}
 	for _, n := range p.have.Networks {
@@ -99,7 +102,11 @@ func (p *planner) facts() access.Facts {
 			networks[n.Name] = networkSpec(n.Request)
 		}
 	}
-	return access.Facts{Networks: networks}
+	facts := access.Facts{Networks: networks}
+	for _, spec := range p.have.Deployed {
+		facts.Specs = append(facts.Specs, p.storedService(spec).GetSpec())
+	}
+	return facts
 }
 
 // networkSpec returns the parts of a new network that a role may forbid.

@@ -28,11 +28,13 @@ func withoutJobs(release history.Release) *history.Release {
 // checkChangedContent refuses to give a service that needs an admin a secret or config that a deployer may have changed.
 // Managers protect the data from deployers only while such a service uses it, and not while the history names it.
 func (p *planner) checkChangedContent(service *draft, changed Stored) {
-	if changed.Labels[stack.Label] == "" || !p.needsAdmin(service.Spec) {
-		return
-	}
 	isChanged := func(c Content) bool { return c.ID == changed.ID }
-	if service.old != nil && p.needsAdmin(service.old.Spec) && slices.ContainsFunc(referencesOf(service.old.Spec), isChanged) {
+	isInUse := service.old != nil && slices.ContainsFunc(referencesOf(service.old.Spec), isChanged)
+	isExposed := func(projectMounts bool) bool {
+		isProtected := isInUse && p.needsAdmin(service.old.Spec, projectMounts)
+		return p.needsAdmin(service.Spec, projectMounts) && !isProtected
+	}
+	if changed.Labels[stack.Label] == "" || !isExposed(false) && !isExposed(true) {
 		return
 	}
 	p.refuse("service %s has settings that need an admin, and %s %s was changed after deploy %d, perhaps by a deployer; "+
@@ -40,8 +42,8 @@ func (p *planner) checkChangedContent(service *draft, changed Stored) {
 }
 
 // needsAdmin reports whether no grant of ports and networks would let a deployer of the stack store a spec.
-func (p *planner) needsAdmin(spec swarm.ServiceSpec) bool {
-	deployer := &access.User{Role: access.Deployer, Stacks: []string{p.Stack}}
+func (p *planner) needsAdmin(spec swarm.ServiceSpec, projectMounts bool) bool {
+	deployer := &access.User{Role: access.Deployer, Stacks: []string{p.Stack}, ProjectMounts: projectMounts}
 	deployer.Ports = []access.PortRange{{First: 1, Last: math.MaxUint16}}
 	for _, n := range p.have.Networks {
 		deployer.Networks = append(deployer.Networks, n.Name)

@@ -13,9 +13,9 @@ import (
 // Confirmed returns the part of a service's [Label] that the service's mounts confirm. An invalid label has no such part.
 //
 // A deployer can write any label, and an admin's deploy must not act on it with the admin's rights. Managers do check
-// mounts: only an admin can store a spec with a bind mount. So a directory counts only if the service mounts it, and a
-// root on a node only if it leads to such a directory. A volume must be mounted too, and be the stack's volume for that
-// path or for one around it.
+// mounts: only an admin can give a service a bind mount, or change the root and that mount's place in its label.
+// So a directory counts only if the service mounts it, and a root on a node only if it leads to such a directory.
+// A volume must be mounted too, and be the stack's volume for that path or for one around it.
 func Confirmed(stack string, spec swarm.ServiceSpec) (confirmed Layout) {
 	var claimed Layout
 	if claimed.Merge(spec.Labels[Label]) != nil {

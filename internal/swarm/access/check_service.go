@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/runoptions"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -24,6 +26,12 @@ type Facts struct {
 	ForeignVolumes []string
 	// Services has the labels of all services by name. Only specs with the label skep.after need it.
 	Services map[string]map[string]string
+	// Stored is the current spec of the service, or nil for a new service. Specs are those of all services. Only specs
+	// with bind mounts need the latter.
+	Stored *swarmv1.ServiceSpec
+	Specs  []*swarmv1.ServiceSpec
+	// IsUnchanged is set if the user does not store the spec, which is that of an existing task, for example.
+	IsUnchanged bool
 }
 
 // containerPath is the beginning of the API's names for the fields of a container's spec.
@@ -35,6 +43,11 @@ func CheckService(u *User, spec *swarmv1.ServiceSpec, facts Facts) error {
 	if u.IsAdmin() {
 		return nil
 	}
+	bindError := u.checkBinds(spec, facts)
+	spec = proto.CloneOf(spec)
+	if c := spec.GetTask().GetContainer(); c != nil {
+		c.Mounts = slices.DeleteFunc(c.Mounts, isBind) // the other checks allow none
+	}
 	a, task := spec.GetAnnotations(), spec.GetTask()
 	if err := u.checkOwner("service", a); err != nil {
 		return err
@@ -43,6 +56,7 @@ func CheckService(u *User, spec *swarmv1.ServiceSpec, facts Facts) error {
 		u.checkLabels(skeplabel.OnService, "Labels", a.GetLabels()),
 		u.checkRunOptions(a.GetLabels()[skeplabel.Run]),
 		u.checkContainerLabels(task.GetContainer().GetLabels(), a.GetLabels()[swarmv1.LabelStack]),
+		bindError,
 		u.checkMounts(task.GetContainer().GetMounts(), facts.ForeignVolumes),
 		u.checkFields(spec, serviceFields),
 		u.checkCapabilities(task.GetContainer().GetCapabilityAdd()),

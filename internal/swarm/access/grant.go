@@ -34,6 +34,8 @@ func CheckUser(u *User, others []*User, existingStacks []string) error {
 		return invalid("the role admin may do everything: leave out --stack, --network and --ports")
 	case u.Role == Viewer && len(u.Networks)+len(u.Ports) > 0:
 		return invalid("the role viewer creates no services: leave out --network and --ports")
+	case u.Role != Deployer && u.ProjectMounts:
+		return invalid("--project-mounts is for the role deployer: leave it out")
 	case u.Role == Deployer && len(u.Stacks) == 0:
 		return invalid("the role deployer needs at least one stack: add --stack")
 	case max(len(u.Stacks), len(u.Networks), len(u.Ports)) > maxGranted:

@@ -19,6 +19,8 @@ type User struct {
 	Networks []string `json:",omitempty"`
 	// Ports are the ports that the user's services may publish.
 	Ports []PortRange `json:",omitempty"`
+	// ProjectMounts lets the user's services keep the paths of their project that an admin's deploy has mounted.
+	ProjectMounts bool `json:",omitempty"`
 }
 
 // SelfPath is the route that returns the caller's own User.

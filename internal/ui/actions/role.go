@@ -15,7 +15,8 @@ func checkRole(view *model.View, s *swarm.Service) error {
 	if !view.User.Sees(s.Spec.Labels) {
 		return nil // managers answer that it does not exist
 	}
-	if err := definition.CheckRole(view, storedService(s.ID, s.Spec).GetSpec()); err != nil {
+	spec := storedService(s.ID, s.Spec).GetSpec()
+	if err := definition.CheckRole(view, spec, spec); err != nil {
 		return fmt.Errorf("only an admin can change %s: %w", s.Spec.Name, err)
 	}
 	return nil

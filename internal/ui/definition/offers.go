@@ -26,21 +26,23 @@ func OffersOf(v *model.View, s *model.Service, d *Definition) Offers {
 	if v.ManagedBySkep() && skeplabel.AutoscaleOf(d.spec) != nil {
 		o.Scale = false
 	}
-	if err := CheckRole(v, d.spec); err != nil && v.Allows(access.Deployer) {
+	if err := CheckRole(v, d.spec, d.spec); err != nil && v.Allows(access.Deployer) {
 		return Offers{AdminOnly: err.Error()}
 	}
-	o.RollBack = d.previous != nil && CheckRole(v, d.previous) == nil && MissingContent(v, d.previous) == ""
+	o.RollBack = d.previous != nil && CheckRole(v, d.spec, d.previous) == nil && MissingContent(v, d.previous) == ""
 	return o
 }
 
 // CheckRole returns the error with which managers refuse a spec for the user's role. A deployer sees only the
 // secrets and configs that it may use. Only the managers know of the volumes and services of other stacks.
-func CheckRole(v *model.View, spec *swarmv1.ServiceSpec) error {
+// stored is the current spec of the service.
+func CheckRole(v *model.View, stored, spec *swarmv1.ServiceSpec) error {
 	if v.User.IsAdmin() {
 		return nil
 	}
 	own := map[string]string{swarmv1.LabelStack: spec.GetAnnotations().GetLabels()[swarmv1.LabelStack]}
 	facts := access.Facts{
+		Stored:   stored,
 		Networks: map[string]*swarmv1.NetworkSpec{},
 		Secrets:  map[string]map[string]string{}, Configs: map[string]map[string]string{},
 	}

@@ -149,9 +149,9 @@ func (c *Client) checkUsers(
 		isUpdated := slices.ContainsFunc(idsOf(s.GetSpec().GetTask().GetContainer()), isVersion)
 		switch {
 		case isUpdated: // new data does not reach its previous spec, which keeps the former content
-			err = c.judgeStored(ctx, s.GetSpec())
+			err = c.judgeStored(ctx, s, s.GetSpec())
 		case slices.Contains(idsOf(s.GetPreviousSpec().GetTask().GetContainer()), id):
-			err = c.judgeStored(ctx, s.GetPreviousSpec())
+			err = c.judgeStored(ctx, s, s.GetPreviousSpec())
 		default:
 			continue
 		}

@@ -21,9 +21,8 @@ type Volume struct {
 }
 
 // judge returns an error if the user may not have a service with this spec. It also returns the IDs of the spec's
-// networks, by their targets.
-func (c *Client) judge(ctx context.Context, spec *swarmv1.ServiceSpec) (networkIDs map[string]string, err error) {
-	var facts access.Facts
+// networks, by their targets. The caller sets the facts Stored and IsUnchanged.
+func (c *Client) judge(ctx context.Context, spec *swarmv1.ServiceSpec, facts access.Facts) (networkIDs map[string]string, err error) {
 	if facts.Networks, networkIDs, err = c.networksOf(ctx, spec); err != nil {
 		return nil, err
 	}
@@ -40,6 +39,12 @@ func (c *Client) judge(ctx context.Context, spec *swarmv1.ServiceSpec) (networkI
 		if err != nil {
 			return nil, err
 		}
+		for _, s := range all.GetServices() {
+			facts.Specs = append(facts.Specs, s.GetSpec())
+			if facts.IsUnchanged && nameOf(s) == skeplabel.OneOffOf(facts.Stored.GetAnnotations()) {
+				facts.Stored = s.GetSpec() // the job of skep run may have the mounts of its service
+			}
+		}
 		facts.Services = labelsByName(all.GetServices())
 		facts.ForeignVolumes = c.foreignVolumes(ctx, all.GetServices())
 	}
@@ -52,19 +57,19 @@ func (c *Client) CheckMount(ctx context.Context, stack, volume string) error {
 	_, err := c.judge(ctx, &swarmv1.ServiceSpec{
 		Annotations: &swarmv1.Annotations{Name: stack + "_files", Labels: map[string]string{swarmv1.LabelStack: stack}},
 		Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},
-	})
+	}, access.Facts{})
 	return err
 }
 
-// judgeStored is like judge for a spec that is stored already. It ignores skep.after: that label gives a service no
+// judgeStored is like judge for a spec of s that is stored already. It ignores skep.after: that label gives a service no
 // privilege, and another stack can take one of its names at any time. It also ignores the labels of
 // skep run, which only the leader sets.
-func (c *Client) judgeStored(ctx context.Context, spec *swarmv1.ServiceSpec) error {
+func (c *Client) judgeStored(ctx context.Context, s *swarmv1.Service, spec *swarmv1.ServiceSpec) error {
 	spec = proto.CloneOf(spec)
 	for _, name := range []string{skeplabel.After, skeplabel.OneOff, skeplabel.OneOffData} {
 		delete(spec.GetAnnotations().GetLabels(), name)
 	}
-	_, err := c.judge(ctx, spec)
+	_, err := c.judge(ctx, spec, access.Facts{Stored: s.GetSpec(), IsUnchanged: true})
 	return err
 }
 

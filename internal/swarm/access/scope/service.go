@@ -31,7 +31,11 @@ func (c *Client) CheckSpec(ctx context.Context, service *swarmv1.Service, spec *
 			return err
 		}
 	}
-	networkIDs, err := c.judge(ctx, spec)
+	return c.checkNewSpec(ctx, service, spec)
+}
+
+func (c *Client) checkNewSpec(ctx context.Context, service *swarmv1.Service, spec *swarmv1.ServiceSpec) error {
+	networkIDs, err := c.judge(ctx, spec, access.Facts{Stored: service.GetSpec()})
 	if err != nil {
 		return err
 	}
@@ -54,7 +58,7 @@ func (c *Client) UpdateService(
 		return nil, err
 	}
 	if r.GetRollback() == swarmv1.UpdateServiceRequest_NONE {
-		if err := c.CheckSpec(ctx, nil, r.GetSpec()); err != nil {
+		if err := c.checkNewSpec(ctx, service, r.GetSpec()); err != nil {
 			return nil, err
 		}
 	}
@@ -77,7 +81,7 @@ func (c *Client) judgePrevious(ctx context.Context, s *swarmv1.Service) error {
 	if s.GetPreviousSpec() == nil {
 		return nil
 	}
-	if _, err := c.judge(ctx, s.GetPreviousSpec()); err != nil {
+	if _, err := c.judge(ctx, s.GetPreviousSpec(), access.Facts{Stored: s.GetSpec()}); err != nil {
 		return err
 	}
 	return c.checkNames(ctx, s.GetPreviousSpec())
@@ -125,7 +129,7 @@ func (c *Client) CheckTask(ctx context.Context, t *swarmv1.Task) error {
 		Annotations: &swarmv1.Annotations{Name: nameOf(service), Labels: labels},
 		Task:        t.GetSpec(), Endpoint: t.GetEndpoint().GetSpec(),
 	}
-	err = c.judgeStored(ctx, spec)
+	err = c.judgeStored(ctx, service, spec)
 	return because(err, "only an admin can enter task "+swarmv1.TaskName(t))
 }
 
@@ -143,14 +147,14 @@ func (c *Client) CheckChange(ctx context.Context, name string) error {
 	return err
 }
 
-// changeable returns a service if the user could have created it as it is.
+// changeable returns a service if the user may have it as it is.
 func (c *Client) changeable(ctx context.Context, id string) (*swarmv1.Service, error) {
 	found, err := c.GetService(ctx, &swarmv1.GetServiceRequest{ServiceId: id})
 	if err != nil {
 		return nil, err
 	}
 	service := found.GetService()
-	err = c.judgeStored(ctx, service.GetSpec())
+	err = c.judgeStored(ctx, service, service.GetSpec())
 	return service, because(err, "only an admin can change or enter service "+nameOf(service)+" as it is now")
 }
 
