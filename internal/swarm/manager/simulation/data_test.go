@@ -94,11 +94,19 @@ func (s *storage) onCommit(view *store.View, c *store.Commit) {
 			}
 		}
 	}
+	var changes []recordChange
 	for _, e := range c.Events {
-		if o, ok := e.Object.(*swarmv1.Resource); ok {
+		if o, _ := e.Object.(*swarmv1.Resource); localvolume.IsRecord(o) {
 			old, _ := e.Old.(*swarmv1.Resource)
-			s.onRecordChange(e.Action, localvolume.Decode(old), localvolume.Decode(o))
+			changes = append(changes, recordChange{e.Action, localvolume.Decode(old), localvolume.Decode(o)})
 		}
+	}
+	s.checkFailovers(changes)
+	for _, change := range changes {
+		s.onRecordChange(change.action, change.was, change.now)
+	}
+	if len(changes) > 0 {
+		s.checkStacks(view)
 	}
 	for _, t := range assigned {
 		s.onAssigned(view, t)
@@ -110,6 +118,9 @@ func (s *storage) onAssigned(view *store.View, t *swarmv1.Task) {
 	a := &assignment{promises: map[string]promise{}, task: t, leaves: mayLeave(spec)}
 	for _, m := range mountsOf(t) {
 		r := volumes.Get(view, m.volume)
+		if m.target != "" && r == nil {
+			continue // an anonymous volume gets its home when its node reports it
+		}
 		a.promises[m.volume] = promise{
 			bound: belongsAtHome(spec, t, m) && !mayLeave(spec), sole: isSoleWriter(spec, m) && !allowsOverlap(spec, m),
 			hasToken: r != nil && r.Token != "", perNode: r != nil && r.PerNode, epoch: s.home(m.volume).epoch,

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // storage has the disks of all machines, and what the invariants expect to find on them.
@@ -47,6 +49,7 @@ type disk struct {
 	// unmounted has the copies on disks that are not mounted. Their mount points are in volumes.
 	unmounted map[string]volumeCopy
 	staged    map[string]*stagedCopy
+	standbys  map[string]*standbyCopy // by ID
 }
 
 // volumeCopy is a volume on one machine.
@@ -54,7 +57,8 @@ type volumeCopy struct {
 	data    *write
 	token   string
 	changed time.Time
-	writer  string // a running container that is no task
+	writer  string       // a running container that is no task
+	round   *standbyCopy // from which a failover has installed it, or nil
 }
 
 // stagedCopy is a copy of a volume that is not installed yet.
@@ -68,6 +72,7 @@ type stagedCopy struct {
 type write struct {
 	number   int // unique, and rising with time
 	by       string
+	at       time.Time
 	previous *write
 }
 
@@ -91,7 +96,7 @@ func (s *storage) attach(e *engine, hostname string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := &disk{
-		hostname: hostname, engine: e,
+		hostname: hostname, engine: e, standbys: map[string]*standbyCopy{},
 		volumes: map[string]volumeCopy{}, unmounted: map[string]volumeCopy{}, staged: map[string]*stagedCopy{},
 	}
 	for _, old := range s.disks {
@@ -160,6 +165,7 @@ func (d *disk) inUse(volume string) bool {
 // mount is a volume of a task. The simulation does not use localvolume.Mount, which is under test.
 type mount struct {
 	volume          string
+	target          string // only of an anonymous volume
 	writes, perSlot bool
 }
 
@@ -167,6 +173,11 @@ const slotTemplate = "{{.Task.Slot}}"
 
 func mountsOf(t *swarmv1.Task) (all []mount) {
 	for _, m := range t.GetSpec().GetContainer().GetMounts() {
+		if m.GetSource() == "" {
+			name := localvolume.AnonymousName(t, m.GetTarget())
+			all = append(all, mount{volume: name, target: m.GetTarget(), writes: true, perSlot: true})
+			continue
+		}
 		name, perSlot := strings.CutSuffix(m.GetSource(), slotTemplate)
 		if perSlot {
 			name += strconv.FormatUint(t.GetSlot(), 10)
@@ -180,6 +191,12 @@ func mountsOf(t *swarmv1.Task) (all []mount) {
 func (s *storage) createVolumes(node string, t *swarmv1.Task) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	notes := extension.NotesOf(t)
+	for _, m := range mountsOf(t) {
+		if _, isNamed := notes.Anonymous.Of(m.target); m.target != "" && !isNamed && notes.AwayFromHome {
+			return &executor.NewVolumesError{Volumes: map[string]string{m.target: ""}}
+		}
+	}
 	return s.mountVolumes(node, t)
 }
 
@@ -230,7 +247,7 @@ func (s *storage) onStart(node string, t *swarmv1.Task) error {
 func (s *storage) appendTo(node, volume, by string) *write {
 	s.writes++
 	c := s.disks[node].volumes[volume]
-	c.data, c.changed = &write{number: s.writes, by: by, previous: c.data}, time.Now()
+	c.data, c.changed = &write{number: s.writes, by: by, at: time.Now(), previous: c.data}, time.Now()
 	s.disks[node].volumes[volume] = c
 	s.rules.transcript.logf("%s on %s gets %v, after %v", volume, node, c.data, c.data.previous)
 	return c.data

@@ -41,11 +41,20 @@
 // also on the engine itself, unmount disks, and restore the records of a backup. Power cuts of the source, the target
 // and the leader are aimed at each phase of a move; with -v, the test prints how often they hit.
 //
-// Directories, network storage and nodes without tokens are not simulated. No copy is taken away in the moment before
+// Single files, network storage and nodes without tokens are not simulated. No copy is taken away in the moment before
 // the managers have its token, and no disk is mounted over what an unfinished move has installed.
 //
 // A third of the new lives have these events. The files in testdata have the seeds that have found faults, each for
 // one kind of life. Repeat them with -volumes and -combined.
+//
+// # Stacks
+//
+// In lives of their own, two stacks with standbys have volumes, directories and anonymous volumes. Users add services,
+// move data, drain homes, and fail over from homes that are off or cut off. After each transaction, a stack has one home.
+// A failover installs the data of one round, with each write from before its time, and keeps the former home as an
+// older copy. The newest standby of a volume is not removed, and each stack ends up with one standby of all its data.
+//
+//	make simulate ARGS='-test.run TestStacks -first 1000 -stack-lives 300'
 //
 // # Invariants
 //

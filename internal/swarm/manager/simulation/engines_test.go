@@ -22,7 +22,6 @@ const (
 // more: its cache lags, and a request takes effect even if its caller has given up.
 type volumeEngines struct {
 	*storage
-	localvolume.Standbys // nil: no simulated service has the label
 
 	manager string
 
@@ -103,7 +102,9 @@ func (e *volumeEngines) read(node string) {
 	if next.Answers {
 		next.Engine, next.Volumes = "engine of "+e.disks[node].hostname, map[string]localvolume.EngineVolume{}
 		for name, c := range e.disks[node].volumes {
-			next.Volumes[name] = localvolume.EngineVolume{KeepsData: true, Writers: strings.Fields(c.writer)}
+			if !localvolume.IsDirectory(name) {
+				next.Volumes[name] = localvolume.EngineVolume{KeepsData: true, Writers: strings.Fields(c.writer)}
+			}
 		}
 	}
 	e.cache[node] = next

@@ -350,6 +350,7 @@ func describe(id string) *swarmv1.NodeDescription {
 			{Type: "Engine API", Name: "full"}, {Type: "Network", Name: "skep"}, {Type: "Network", Name: "bridge"}, {Type: "Network", Name: "host"}, {Type: "Log", Name: "json-file"},
 			{Type: "Service label", Name: skeplabel.Run}, {Type: "Volume moves", Name: "skep"},
 			{Type: "Task socket", Name: skeplabel.SocketCluster}, {Type: "Service label", Name: skeplabel.Compose},
+			{Type: "Service label", Name: skeplabel.Data},
 		}},
 	}
 }
