@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -94,10 +95,23 @@ func (c *Client) ExportVolumes(ctx context.Context, names []string) (about volum
 	return about, resp, nil
 }
 
-// ImportVolume replaces the data of a volume by a tar archive. If node is empty, the managers choose one.
-func (c *Client) ImportVolume(ctx context.Context, name, node string, archive io.Reader) (volumestatus.Imported, error) {
-	path, query := volumePath(name)+volumestatus.ImportSuffix, url.Values{"node": {node}}
-	return decode[volumestatus.Imported](c.open(ctx, request{method: http.MethodPut, path: path, query: query, body: archive}))
+// ImportVolumes replaces the data of one or more volumes by a tar archive. sources has the name in the archive for each
+// volume. If node is empty, the managers choose one. Managers that lack StackVolumes take only one volume, by its name.
+func (c *Client) ImportVolumes(
+	ctx context.Context, sources map[string]string, node string, archive io.Reader,
+) (map[string]volumestatus.Imported, error) {
+	names := slices.Sorted(maps.Keys(sources))
+	path, query := volumePath(names[0])+volumestatus.ImportSuffix, url.Values{"node": {node}, "with": names[1:]}
+	for _, name := range names {
+		query.Add("from", sources[name])
+	}
+	first, err := decode[volumestatus.Imported](c.open(ctx, request{method: http.MethodPut, path: path, query: query, body: archive}))
+	if err != nil {
+		return nil, err
+	}
+	results := map[string]volumestatus.Imported{names[0]: first}
+	maps.Copy(results, first.With)
+	return results, nil
 }
 
 // SendFiles sends the files of a project to a volume; see [volumestatus.FilesSuffix].

@@ -55,6 +55,12 @@ var commands = []struct {
 		c.Skep(t, "volume", "import", to.idleVolume).Input(clienttest.Archive(t, "imported", text)).Output()
 		to.node.wantFile(t, to.idleVolume, "imported", text)
 	}},
+	{"volume --stack", func(t *testing.T, c clienttest.Client, to *task) {
+		flag := "--stack=" + to.node.idleStack()
+		archive := c.Skep(t, "volume", "export", flag).Output()
+		c.Skep(t, "volume", "import", flag).Input(archive).Want("(?s)Imported " + to.idleVolume + " on " + to.node.Name + ".*")
+		c.Skep(t, "volume", "failover", flag).Want("(?s)No data .* is lost.*")
+	}},
 }
 
 func TestCommands_reachEachTaskThroughEachManagerAndTransport(t *testing.T) {

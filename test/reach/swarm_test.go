@@ -83,11 +83,11 @@ func (s *swarm) startTask(t *testing.T, n *node) *task {
 	name, manager := stack+"_"+n.Name, s.nodes[0]
 	to := &task{
 		node: n, service: name, replica: name + ".1", port: "800" + strings.TrimPrefix(n.Name, "n"),
-		mark: rand.Text() + "\n", volume: name, idleVolume: name + "-idle",
+		mark: rand.Text() + "\n", volume: name, idleVolume: n.idleStack() + "_data",
 	}
-	for _, service := range []string{to.volume, to.idleVolume} {
+	for service, namespace := range map[string]string{to.volume: stack, to.idleVolume: n.idleStack()} {
 		s.docker(t, manager.socket, "service", "create", "--detach", "--name", service, "--hostname", "task-on-{{.Node.Hostname}}",
-			"--label", "com.docker.stack.namespace="+stack, "--constraint", "node.hostname=="+n.Name,
+			"--label", "com.docker.stack.namespace="+namespace, "--constraint", "node.hostname=="+n.Name,
 			"--mount", "src="+service+",dst=/data", "--entrypoint", "/bin/tiny", image, "serve", ":"+to.port)
 	}
 	n.awaitContainers(t, 2)
@@ -97,6 +97,9 @@ func (s *swarm) startTask(t *testing.T, n *node) *task {
 	manager.awaitTasks(t, to)
 	return to
 }
+
+// idleStack returns the stack that has only the node's task.idleVolume.
+func (n *node) idleStack() string { return "idle-" + n.Name }
 
 // write writes a line to a file of the task, without skep.
 func (to *task) write(t *testing.T, file, line string) {

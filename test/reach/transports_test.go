@@ -26,7 +26,8 @@ func (s *swarm) transports(t *testing.T, manager *node) []transport {
 	t.Helper()
 	manager.awaitPort(t, 2376)
 	admin := usertest.Admin{Lab: s.lab, Exe: s.exe, CLI: s.cli, Host: manager.socket}
-	deployer := admin.Add(t, "ci-"+manager.Name, "--role", "deployer", "--stack", stack)
+	deployer := admin.Add(t, "ci-"+manager.Name, "--role", "deployer", "--stack", stack,
+		"--stack", s.nodes[0].idleStack(), "--stack", s.nodes[1].idleStack(), "--stack", s.nodes[2].idleStack())
 	if deployer.Address.Addr() != manager.Addr {
 		t.Fatalf("the deployer connects to %s, want %s", deployer.Address, manager.Addr)
 	}

@@ -296,4 +296,6 @@ func TestImport_isWholeOrNothing(t *testing.T) {
 	s.boot(t, s.n2)
 	s.waitForNode(t, s.n2, "ready")
 	s.waitForCopies(t, "data", "n3 current", "n2 given-up")
+	s.docker(t, "service", "rm", "db")
+	step(t, "of a stack", s.testStackCommands)
 }

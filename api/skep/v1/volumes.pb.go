@@ -322,7 +322,9 @@ type UseVolumeRequest struct {
 	Volume string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
 	Node   string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	// Set for a directory that has no home, and that its first task will create on the node.
-	Reserve       bool `protobuf:"varint,10,opt,name=reserve,proto3" json:"reserve,omitempty"`
+	Reserve bool `protobuf:"varint,10,opt,name=reserve,proto3" json:"reserve,omitempty"`
+	// Further volumes, which change in the same transaction. A leader without the capability StackData ignores them.
+	With          []string `protobuf:"bytes,3,rep,name=with,proto3" json:"with,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -376,6 +378,13 @@ func (x *UseVolumeRequest) GetReserve() bool {
 		return x.Reserve
 	}
 	return false
+}
+
+func (x *UseVolumeRequest) GetWith() []string {
+	if x != nil {
+		return x.With
+	}
+	return nil
 }
 
 type UseVolumeResponse struct {
@@ -851,12 +860,13 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"\avolumes\x18\x02 \x03(\tR\avolumes\"+\n" +
 	"\x11CancelMoveRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\"\x14\n" +
-	"\x12CancelMoveResponse\"X\n" +
+	"\x12CancelMoveResponse\"l\n" +
 	"\x10UseVolumeRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
 	"\areserve\x18\n" +
-	" \x01(\bR\areserve\"/\n" +
+	" \x01(\bR\areserve\x12\x12\n" +
+	"\x04with\x18\x03 \x03(\tR\x04with\"/\n" +
 	"\x11UseVolumeResponse\x12\x1a\n" +
 	"\bverified\x18\x01 \x01(\bR\bverified\"-\n" +
 	"\x13GiveUpVolumeRequest\x12\x16\n" +

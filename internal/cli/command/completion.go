@@ -39,6 +39,9 @@ func AddCompletions(cmd *cobra.Command) {
 
 func completeArgument(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	firstForm, _, _ := strings.Cut(cmd.Use, " | ")
+	if cmd.Flags().Changed("stack") { // it takes the place of volumes
+		firstForm = strings.Replace(firstForm, "VOLUME", "", 1)
+	}
 	for i, word := range placeholder.FindAllString(firstForm, -1) {
 		if kind, repeats := strings.CutSuffix(word, "..."); repeats || i == len(args) {
 			return completionOf(kind)(cmd, args, typed)
@@ -53,7 +56,7 @@ func completionOf(kind string) cobra.CompletionFunc {
 		return cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)
 	case "DIRECTORY":
 		return cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs)
-	case "NODE", "VOLUME", "USER":
+	case "NODE", "VOLUME", "STACK", "USER":
 		return Complete(func(cmd *cobra.Command) []string { return namesOf(cmd, kind) })
 	}
 	return cobra.NoFileCompletions
@@ -90,6 +93,12 @@ func namesOf(cmd *cobra.Command, kind string) (names []string) {
 		for _, v := range volumes {
 			names = append(names, v.Name)
 		}
+	case "STACK":
+		volumes, _ := api.Volumes(cmd.Context(), false)
+		for _, v := range volumes {
+			names = append(names, v.Stack)
+		}
+		return slices.Compact(slices.Sorted(slices.Values(names)))
 	case "USER":
 		users, _ := api.Users(cmd.Context())
 		for _, u := range users {

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,12 +16,13 @@ import (
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/lib/durable"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 func newVolumeExportCommand() *cobra.Command {
-	var output string
+	var output, stack string
 	cmd := command.WithClient(&cobra.Command{
 		Use:   "export [flags] VOLUME...",
 		Short: "Write a consistent copy of a volume as a tar archive",
@@ -28,12 +31,14 @@ func newVolumeExportCommand() *cobra.Command {
 Its service keeps running, and is frozen for a moment. The archive has what a power cut at
 that moment would have left. Several volumes of one node are copied at the same moment,
 each into a directory of its name. VOLUME may be the path of a directory that has a home.
+With --stack, the archive has all data of a stack, which must be on one node.
 
 If the export breaks off, the exit status is 1, and an existing --output stays as it was.`,
 		Example: `  skep volume export -o shop_data.tar shop_data
+  skep volume export --stack shop -o shop.tar
   skep volume export shop_data shop_wal | gzip >shop.tar.gz`,
 		Args: cobra.MatchAll(cobra.MinimumNArgs(1), allVolumes),
-	}, func(cmd *cobra.Command, manager *skepclient.Client, names []string) error {
+	}, func(cmd *cobra.Command, manager *skepclient.Client, names []string) (err error) {
 		if output == "-" {
 			output = ""
 		}
@@ -43,10 +48,15 @@ If the export breaks off, the exit status is 1, and an existing --output stays a
 		if info, err := os.Lstat(output); err == nil && !info.Mode().IsRegular() {
 			return fmt.Errorf("%s is not a regular file: name one, or redirect the standard output", output)
 		}
+		if stack != "" {
+			if names, err = namesToExport(cmd.Context(), manager, stack, cmd.ErrOrStderr()); err != nil {
+				return err
+			}
+		}
 		return exportTar(cmd, manager, names, output)
 	})
 	cmd.Flags().StringVarP(&output, "output", "o", "", "write to this `FILE` instead of the standard output")
-	return cmd
+	return withStack(cmd, &stack)
 }
 
 // exportTar writes an archive to the standard output, or to path. It reports success only once that file is on disk.
@@ -57,13 +67,13 @@ func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, p
 	var size int64
 	write := func(out io.Writer) (err error) {
 		progress.ShowWait("Taking a snapshot")
-		var archive io.ReadCloser
-		export, archive, err = manager.ExportVolumes(cmd.Context(), names)
+		var tar io.ReadCloser
+		export, tar, err = manager.ExportVolumes(cmd.Context(), names)
 		if err != nil {
 			return err
 		}
-		defer archive.Close()
-		size, err = io.Copy(out, progress.Reader(archive, export.Size))
+		defer tar.Close()
+		size, err = io.Copy(out, progress.Reader(tar, export.Size))
 		if err != nil {
 			return fmt.Errorf("the export from %s has broken off, and the archive is incomplete: %w; "+
 				"if that happens again, the log of skep on that node has the cause", export.Node, err)
@@ -81,14 +91,14 @@ func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, p
 	progress.Printf("Exported %s from %s: %s. Writers were frozen for %s.", strings.Join(names, ", "), export.Node,
 		volumetext.Size(size), export.Frozen.Round(time.Millisecond))
 	if export.Omitted > 0 {
-		progress.Printf("Warning: its services write to other volumes too. If the data belongs together, " +
-			"name them all in one export.")
+		progress.Printf("Warning: its services or their stack have other volumes too. If the data belongs together, " +
+			"name them all in one export, or use --stack.")
 	}
 	return nil
 }
 
 func newVolumeImportCommand() *cobra.Command {
-	var input, node string
+	var input, node, stack string
 	cmd := command.WithClient(&cobra.Command{
 		Use:   "import [flags] VOLUME",
 		Short: "Replace the data of a volume by a tar archive",
@@ -99,8 +109,12 @@ and the former data stays as an older copy. No container may use the volume mean
 Tasks that wait for the volume then start.
 
 The data goes to the volume's home. If that is down, or there is none, skep chooses a node.
-VOLUME may be the path of a directory, which must be empty or missing on that node.`,
+VOLUME may be the path of a directory, which must be empty, missing or a known copy there.
+
+With --stack, all data that both the stack and the export have is replaced together, on
+one node. Deploy the stack first. Anonymous volumes are matched by service, slot and target.`,
 		Example: `  skep volume import -i shop_data.tar shop_data
+  skep volume import --stack shop -i shop.tar
   restic dump latest shop_data.tar | skep volume import shop_data`,
 		Args: volumeFirst(1),
 	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
@@ -116,58 +130,88 @@ VOLUME may be the path of a directory, which must be empty or missing on that no
 		if volumetext.IsTerminal(in) {
 			return errors.New("the archive would come from the terminal: redirect it, or use --input")
 		}
-		return importTar(cmd.Context(), manager, args[0], node, in, cmd.OutOrStdout())
+		return importTar(cmd.Context(), manager, stack, args, node, in, cmd.OutOrStdout())
 	})
 	cmd.Flags().StringVarP(&input, "input", "i", "", "read this `FILE` instead of the standard input")
 	cmd.Flags().StringVar(&node, "node", "", "the hostname or ID of the `NODE` that becomes the home")
-	return cmd
+	return withStack(cmd, &stack)
 }
 
-func importTar(ctx context.Context, manager *skepclient.Client, name, node string, in io.Reader, out io.Writer) error {
+// importTar imports the data of a stack, or without a stack the one volume in args.
+func importTar(
+	ctx context.Context, manager *skepclient.Client, stack string, args []string, node string, in io.Reader, out io.Writer,
+) (err error) {
 	var size int64
 	if f, ok := in.(*os.File); ok {
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
 			size = info.Size()
 		}
 	}
-	progress := volumetext.NewProgress(out)
-	defer progress.ClearBar()
-	result, err := manager.ImportVolume(ctx, name, node, progress.Reader(in, size))
-	if err != nil {
+	var sources map[string]string
+	if stack == "" {
+		sources = map[string]string{args[0]: args[0]}
+	} else if sources, in, err = sourcesToImport(ctx, manager, stack, in, out); err != nil {
 		return err
 	}
+	progress := volumetext.NewProgress(out)
+	results, err := manager.ImportVolumes(ctx, sources, node, progress.Reader(in, size))
+	progress.ClearBar()
+	for _, name := range slices.Sorted(maps.Keys(results)) {
+		printImported(volumetext.NewProgress(out), name, results[name])
+	}
+	return err
+}
+
+func printImported(progress *volumetext.Progress, name string, result volumestatus.Imported) {
 	progress.Printf("Imported %s on %s.", name, result.Node)
 	if result.New && result.Older == "" {
 		progress.Printf("The volume is new: no service has had data under this name.")
 	}
 	if result.Older != "" {
-		progress.Printf("The former data stays there as the volume %s.", result.Older)
+		progress.Printf("The former data stays there as %s.", result.Older)
 	}
 	if result.FormerHome != "" {
 		progress.Printf("Any data on %s is now an older copy.", result.FormerHome)
 	}
-	return nil
 }
 
 func newVolumeFailoverCommand() *cobra.Command {
-	return command.WithClient(&cobra.Command{
+	var stack string
+	cmd := command.WithClient(&cobra.Command{
 		Use:   "failover [flags] VOLUME",
 		Short: "Continue from the standby of a volume",
 		Long: `Continue from the standby of a volume.
 
 Use it if the home of the data is lost. The standby that the label skep.standby has kept
-becomes the current copy, for all volumes of the replica, and the replica starts there.
+becomes the current copy, for all volumes that it has, and their services start there.
 It lacks what was written after its time, which skep volume ls shows. If the old home
-returns, its data is an older copy. The command is refused while the home has the data.`,
-		Example: `  skep volume failover shop_data`,
-		Args:    volumeFirst(1),
+returns, its data is an older copy. The command is refused while the home has the data.
+
+With --stack, all lost data of a stack fails over. The exit status is 1 if any is still lost.`,
+		Example: `  skep volume failover shop_data
+  skep volume failover --stack shop`,
+		Args: volumeFirst(1),
 	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
-		used, err := manager.FailOver(cmd.Context(), args[0])
-		if err != nil {
+		if stack == "" {
+			used, err := manager.FailOver(cmd.Context(), args[0])
+			if err == nil {
+				printFailovers(cmd.OutOrStdout(), used)
+			}
 			return err
 		}
-		volumetext.NewProgress(cmd.OutOrStdout()).Printf("%s is now the home of %s, with the data of %s.",
-			used.Node, strings.Join(used.Volumes, ", "), used.TimeText())
-		return nil
+		used, err := manager.FailOverStack(cmd.Context(), stack)
+		printFailovers(cmd.OutOrStdout(), used...)
+		if err == nil && len(used) == 0 {
+			fmt.Fprintf(cmd.OutOrStdout(), "No data of stack %s is lost. If a machine has just failed, wait until it is Down.\n", stack)
+		}
+		return err
 	})
+	return withStack(cmd, &stack)
+}
+
+func printFailovers(out io.Writer, used ...volumestatus.Standby) {
+	for _, s := range used {
+		fmt.Fprintln(out, words.Printable(fmt.Sprintf("%s is now the home of %s, with the data of %s.",
+			s.Node, strings.Join(s.Volumes, ", "), s.TimeText())))
+	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -30,12 +31,16 @@ func newVolumeMoveCommand() *cobra.Command {
 The swarm copies the image and the data to NODE (a hostname or an ID) while the tasks run.
 It then stops them, copies what has changed, and starts them there. Other volumes that
 they write to move along. If a step fails, the move is undone and the exit status is 1.
-The source stays as an older copy until you remove it. Directories are not moved: stop
-their services, export them, and import them with --node.
+The source stays as an older copy until you remove it. VOLUME may be a directory.
 
 The managers carry the move out, so it continues if this command is interrupted. Run the
-command again to follow it.`,
+command again to follow it.
+
+With --stack, all data of a stack is gathered on NODE, one home after another; repeat the
+command if it is interrupted. Data stays if each replica has its own, or if constraints
+exclude NODE.`,
 		Example: `  skep volume move shop_db n2
+  skep volume move --stack shop n2
   skep volume move --detach shop_db n2
   skep volume move --cancel shop_db`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -45,11 +50,18 @@ command again to follow it.`,
 			return volumeFirst(2)(cmd, args)
 		},
 	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
-		move.manager, move.name, move.out = manager, args[0], cmd.OutOrStdout()
-		if cancel {
+		move.manager, move.out = manager, cmd.OutOrStdout()
+		switch {
+		case move.stack != "" && cancel:
+			return move.cancelStack(cmd.Context())
+		case move.stack != "":
+			move.node = args[0]
+			return move.gather(cmd.Context())
+		case cancel:
+			move.name = args[0]
 			return move.cancel(cmd.Context())
 		}
-		move.node = args[1]
+		move.name, move.node = args[0], args[1]
 		return move.run(cmd.Context())
 	})
 	flags := cmd.Flags()
@@ -58,7 +70,7 @@ command again to follow it.`,
 	flags.BoolVar(&cancel, "cancel", false, "undo the move of VOLUME that is in progress; takes no NODE")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "detach")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "replace")
-	return cmd
+	return withStack(cmd, &move.stack)
 }
 
 const (
@@ -71,10 +83,12 @@ const (
 
 // volumeMove is one run of skep volume move.
 type volumeMove struct {
-	manager         *skepclient.Client
-	name, node      string
-	detach, replace bool
-	out             io.Writer
+	manager           *skepclient.Client
+	stack, name, node string
+	detach, replace   bool
+	out               io.Writer
+	// taken has the volumes that run has found on the node, or has sent there.
+	taken []string
 }
 
 func (m *volumeMove) cancel(ctx context.Context) error {
@@ -91,6 +105,7 @@ func (m *volumeMove) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	m.taken = slices.Concat(m.taken, []string{m.name}, started.Volumes)
 	if started.ID == "" {
 		fmt.Fprintf(m.out, "Volume %s is on %s already.\n", m.name, m.node)
 		return nil
@@ -118,6 +133,9 @@ func (m *volumeMove) run(ctx context.Context) error {
 			m.name, moved.LastMove.From, moved.LastMove.Error)))
 	}
 	m.printResult(moved.LastMove, started.Volumes)
+	if m.stack != "" {
+		return nil // the stack's other data follows
+	}
 	for _, apart := range moved.Apart {
 		fmt.Fprintln(m.out, words.Printable(fmt.Sprintf("Warning: service %s also needs %s, which is on %s. "+
 			"Move that to %s too.", apart.Service, apart.Volume, apart.Node, m.node)))
@@ -155,18 +173,26 @@ func (m *volumeMove) follow(ctx context.Context, id string) (*volumestatus.Volum
 
 func (m *volumeMove) printResult(result *volumestatus.MoveResult, names []string) {
 	from := words.Printable(result.From.String())
-	// The command is meant to be pasted into a shell, and workers choose their hostnames.
-	ref := from
-	if strings.ContainsFunc(from, func(r rune) bool { return !strings.ContainsRune(hostnameCharacters, r) }) {
-		ref = result.From.ID
-	}
+	fmt.Fprintf(m.out, "Moved %s to %s.\n", strings.Join(names, ", "), m.node)
 	var copies []string
 	for _, name := range names {
-		copies = append(copies, ref+"/"+name)
+		if localvolume.IsDirectory(name) {
+			fmt.Fprintf(m.out, "%s stays on %s as an older copy, until you delete it there.\n", name, from)
+		} else {
+			copies = append(copies, nodeArgument(result.From)+"/"+name)
+		}
 	}
-	fmt.Fprintf(m.out, "Moved %s to %s.\n", strings.Join(names, ", "), m.node)
-	fmt.Fprintf(m.out, "The older copy stays on %s. To remove it: docker volume rm %s\n",
-		from, strings.Join(copies, " "))
+	if len(copies) > 0 {
+		fmt.Fprintf(m.out, "The older copy stays on %s. To remove it: docker volume rm %s\n", from, strings.Join(copies, " "))
+	}
+}
+
+// nodeArgument returns a name of a node that is safe to paste into a shell. Workers choose their hostnames.
+func nodeArgument(n volumestatus.Node) string {
+	if strings.ContainsFunc(n.Hostname, func(r rune) bool { return !strings.ContainsRune(hostnameCharacters, r) }) {
+		return n.ID
+	}
+	return n.String()
 }
 
 const hostnameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"

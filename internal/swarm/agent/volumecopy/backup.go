@@ -42,8 +42,8 @@ func tokensQuery(tokens map[string]string) url.Values {
 }
 
 // Export writes a tar archive of some volumes, which must have the given tokens. It calls begin once the node has its
-// snapshot, and writes to the result.
-func (n Node) Export(ctx context.Context, tokens map[string]string, begin func(volumestatus.Export) io.Writer) error {
+// snapshot, and writes to the result. anonymous is archive.Contents.Anonymous.
+func (n Node) Export(ctx context.Context, tokens, anonymous map[string]string, begin func(volumestatus.Export) io.Writer) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watchdog := time.AfterFunc(copyTimeout, func() { cancel(errors.New("it has stopped sending")) })
@@ -53,7 +53,10 @@ func (n Node) Export(ctx context.Context, tokens map[string]string, begin func(v
 		return explainUnsupported(err)
 	}
 	defer conn.Close()
-	resp, err := conn.roundTrip(newRequest(http.MethodPost, anyName, opTar, tokensQuery(tokens))) //nolint:bodyclose // see call
+	query := tokensQuery(tokens)
+	encoded, _ := json.Marshal(anonymous) // it cannot fail
+	query.Set("anonymous", string(encoded))
+	resp, err := conn.roundTrip(newRequest(http.MethodPost, anyName, opTar, query)) //nolint:bodyclose // see call
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), explainUnsupported(err))
 	}
@@ -72,11 +75,26 @@ func (n Node) Export(ctx context.Context, tokens map[string]string, begin func(v
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-// Import replaces the data of a volume or a directory, and returns volumestatus.Imported.Older.
-func (n Node) Import(ctx context.Context, files Files) (older string, err error) {
-	query := url.Values{"name": {files.Volume}, "stack": {files.Stack}, "aside": {strconv.FormatBool(files.SetsAside)}}
-	err = n.upload(ctx, newRequest(http.MethodPost, anyName, opImport, query), files, clientTimeout, &older)
-	return PlainText(older), err
+// Part is a volume or a path that an import replaces.
+type Part struct {
+	// From is its name in the archive.
+	Name, From string
+	// SetsAside lets the import rename the files that are at a path. Without it, the path must have none.
+	SetsAside bool
+}
+
+// Import replaces the data of some parts, and returns volumestatus.Imported.Older by name. Several parts need a node
+// with the capability StackData.
+func (n Node) Import(ctx context.Context, files Files, parts []Part) (older map[string]string, err error) {
+	encoded, _ := json.Marshal(parts) // it cannot fail
+	query := url.Values{"name": {parts[0].Name}, "stack": {files.Stack}, "parts": {string(encoded)}}
+	var lines string
+	err = n.upload(ctx, newRequest(http.MethodPost, anyName, opImport, query), files, clientTimeout, &lines)
+	older = map[string]string{}
+	for i, line := range strings.SplitN(lines, "\n", len(parts)) {
+		older[parts[i].Name] = PlainText(line)
+	}
+	return older, err
 }
 
 // RenewStandby is localvolume.Standbys.RenewStandby for two nodes.

@@ -38,8 +38,8 @@ const (
 	opInstall = "install" // ?attempt=
 	opDiscard = "discard" // ?attempt=, or all attempts without it
 	opFiles   = "files"   // ?stack=&fill=; takes a tar archive, and returns the paths that were kept
-	opTar     = "tar"     // ?tokens=; returns a tar archive
-	opImport  = "import"  // ?name=&stack=; takes a tar archive, and returns the name of the older copy
+	opTar     = "tar"     // ?tokens=&anonymous=; returns a tar archive
+	opImport  = "import"  // ?name=&stack=&parts=; takes a tar archive, and returns the older copies, one on each line
 	opImage   = "image"   // takes a task in protobuf
 
 	// For these, NAME is the ID of a standby.

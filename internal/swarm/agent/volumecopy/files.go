@@ -20,10 +20,8 @@ import (
 type Files struct {
 	Volume, Stack string
 	// Fill is set if the volume is to get all entries. It must be empty then, or not exist.
-	Fill bool
-	// SetsAside lets an import rename the files that are at a path. Without it, the path must have none.
-	SetsAside bool
-	Archive   io.Reader
+	Fill    bool
+	Archive io.Reader
 	// Interrupt ends a blocked read of Archive.
 	Interrupt func()
 }

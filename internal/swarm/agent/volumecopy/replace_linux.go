@@ -2,8 +2,11 @@ package volumecopy
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"net/http"
 	"path/filepath"
+	"strings"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -24,27 +27,46 @@ type replacement struct {
 	cleanUp func()
 }
 
-// importTar replaces a volume by the tar archive in a request, and responds with the name of the older copy.
+// importTar replaces some parts by the tar archive in a request. It stages all of them, and checks the archive, before
+// it replaces any.
 func (s *Server) importTar(w http.ResponseWriter, r *http.Request) error {
-	ctx, name := r.Context(), r.URL.Query().Get("name")
-	body := newRequestBody(ctx, w, r, clientTimeout)
-	if err := checkName(name); err != nil {
-		return err
+	ctx, query := r.Context(), r.URL.Query()
+	parts := []Part{{Name: query.Get("name"), From: query.Get("name")}}
+	_ = json.Unmarshal([]byte(query.Get("parts")), &parts) // older managers send only the name
+	labels := stackLabel(map[string]string{swarmv1.LabelStack: query.Get("stack")})
+	var all []*replacement
+	destinations := map[string]archive.Destination{}
+	for _, part := range parts {
+		if err := checkName(part.Name); err != nil {
+			return err
+		}
+		next, err := s.prepareReplacement(ctx, part.Name, labels, part.SetsAside)
+		if err != nil {
+			return err
+		}
+		defer next.cleanUp()
+		all, destinations[part.From] = append(all, next), next.Destination
 	}
-	labels := stackLabel(map[string]string{swarmv1.LabelStack: r.URL.Query().Get("stack")})
-	next, err := s.prepareReplacement(ctx, name, labels, dockerapi.Bool(r, "aside"))
+	if len(destinations) < len(parts) {
+		return dockerapi.Invalid("two volumes would get the same data of the archive")
+	}
+	err := archive.Import(ctx, newRequestBody(ctx, w, r, clientTimeout), destinations)
+	for i := 0; i < len(all) && err == nil; i++ {
+		_, err = s.findUnused(ctx, all[i].name) // a container may have started during the upload
+	}
+	// From here on, a broken connection must not leave a part of the data replaced.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), workTimeout)
+	defer cancel()
+	older := make([]string, len(all))
+	for i := 0; i < len(all) && err == nil; i++ {
+		if older[i], err = all[i].commit(ctx); err != nil && i > 0 {
+			err = fmt.Errorf("only a part of the data is replaced, so import again before its services start: %w", err)
+		}
+	}
 	if err != nil {
 		return err
 	}
-	defer next.cleanUp()
-	if err := next.Import(ctx, body, name); err != nil {
-		return err
-	}
-	older, err := next.commit(ctx)
-	if err != nil {
-		return err
-	}
-	return dockerapi.WriteJSON(w, http.StatusOK, older)
+	return dockerapi.WriteJSON(w, http.StatusOK, strings.Join(older, "\n"))
 }
 
 // stackLabel returns only the label of a volume that names its stack.
@@ -56,7 +78,7 @@ func stackLabel(labels map[string]string) map[string]string {
 }
 
 // prepareReplacement makes an empty directory for the new data, on the right file system. labels are for a new volume.
-// setsAside is Files.SetsAside.
+// setsAside is Part.SetsAside.
 func (s *Server) prepareReplacement(
 	ctx context.Context, name string, labels map[string]string, setsAside bool,
 ) (*replacement, error) {

@@ -46,11 +46,13 @@ func (s *Server) sendTar(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	contents := archive.Contents{Names: snap.names}
+	_ = json.Unmarshal([]byte(r.URL.Query().Get("anonymous")), &contents.Anonymous) // older managers send none
 	export.Size = snap.size(ctx)
 	description, _ := json.Marshal(export) // it cannot fail
 	w.Header().Set(volumestatus.ExportHeader, string(description))
 	s.stream(w, clientTimeout, func(out io.Writer) error {
-		return archive.WriteTar(ctx, out, snap.names, trees, snap.storage.owner())
+		return archive.WriteTar(ctx, out, contents, trees, snap.storage.owner())
 	})
 	return nil
 }

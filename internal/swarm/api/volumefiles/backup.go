@@ -11,17 +11,14 @@ import (
 	"slices"
 
 	"github.com/containerd/errdefs"
-	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -38,6 +35,12 @@ func (s Router) export(w http.ResponseWriter, r *http.Request, vars map[string]s
 	if err != nil {
 		return err
 	}
+	anonymous := map[string]string{}
+	for name := range tokens {
+		if mount := anonymousMount(view, recordOf(view, name)); mount != "" {
+			anonymous[mount] = name
+		}
+	}
 	hasBegun := false
 	begin := func(export volumestatus.Export) io.Writer {
 		omitted := slices.DeleteFunc(volumes.GroupOf(view, volumes.Users(view), first).Records,
@@ -49,7 +52,7 @@ func (s Router) export(w http.ResponseWriter, r *http.Request, vars map[string]s
 		return w
 	}
 	err = s.Engines.OnNode(r.Context(), first.Node.ID, func(ctx context.Context, n volumecopy.Node) error {
-		return n.Export(ctx, tokens, begin)
+		return n.Export(ctx, tokens, anonymous, begin)
 	})
 	if err != nil && hasBegun {
 		panic(http.ErrAbortHandler) // so that no client takes the archive for complete
@@ -97,81 +100,6 @@ func (s Router) findUntracked(ctx context.Context, view *store.View, r *localvol
 	id, err := s.onlyCopy(ctx, view, r.Name)
 	r.Node = localvolume.NodeOf(view.Nodes.Get(id))
 	return err
-}
-
-func (s Router) importTar(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	return serveUpload(w, r, path.Clean(vars["name"]), func(ctx context.Context, files volumecopy.Files) (any, error) {
-		record, to, err := s.importTarget(ctx, files.Volume, r.URL.Query().Get("node"))
-		if err != nil {
-			return nil, err
-		}
-		result := volumestatus.Imported{Node: volumestatus.Node{ID: to.ID, Hostname: to.Hostname}}
-		result.New = record.State == localvolume.New && record.Node.ID == ""
-		if record.Node.ID != to.ID {
-			result.FormerHome = record.Node.String()
-		}
-		files.Stack, files.SetsAside = cmp.Or(files.Stack, record.Stack), record.KnowsDataOn(to.ID)
-		err = s.Engines.OnNode(ctx, to.ID, func(ctx context.Context, n volumecopy.Node) (err error) {
-			result.Older, err = n.Import(ctx, files)
-			return err
-		})
-		if err != nil {
-			return nil, fmt.Errorf("cannot import volume %s on node %s: %w", files.Volume, to, err)
-		}
-		if err := s.use(ctx, files.Volume, to.ID); err != nil {
-			return nil, refuse(files.Volume, "the data is imported on %s, but may not be the current copy: %s; "+
-				"then run skep volume use %s %[1]s", to, status.Convert(err).Message(), files.Volume)
-		}
-		return result, nil
-	})
-}
-
-// importTarget returns the record of a volume, and the node that gets the import. wanted may be empty.
-func (s Router) importTarget(
-	ctx context.Context, name, wanted string,
-) (r *localvolume.Record, to localvolume.Node, err error) {
-	if (!volumecopy.IsVolumeName(name) && !localvolume.IsDirectory(name)) || localvolume.IsOfSystem(name) {
-		return nil, to, dockerapi.Invalid("%.80q is neither the name of a volume nor a directory for data", name)
-	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	view, err := s.view(ctx)
-	if err != nil {
-		return nil, to, err
-	}
-	r = cmp.Or(volumes.Get(view, name), &localvolume.Record{Name: name, State: localvolume.New})
-	if r.State == localvolume.Shared {
-		return nil, to, refuse(name, "it keeps no data on a node; unpack the archive on its server")
-	}
-	if err := volumes.CheckIdle(view, r, ""); err != nil {
-		return nil, to, err
-	}
-	if wanted == "" {
-		err = s.findUntracked(ctx, view, r)
-		wanted = chooseNode(view, r)
-	}
-	if err != nil || wanted == "" {
-		return nil, to, cmp.Or(err, refuse(name, "no node can run its services; choose one with --node"))
-	}
-	n, err := volumes.FindNode(view, wanted)
-	return r, localvolume.NodeOf(n), err
-}
-
-// chooseNode returns the ID of the home if that is up, or else of a node that suits the services of a volume, or "".
-// Several imports into a new swarm go to the same node, because one service may need them all.
-func chooseNode(view *store.View, r *localvolume.Record) string {
-	if !tasks.NodeDown(view.Nodes.Get(r.Node.ID)) {
-		return r.Node.ID
-	}
-	linked := volumes.Link(view, skeplabel.Linked{}, r.Name)
-	for _, id := range append([]string{linked.Home, volumes.Namesake(view, r.Node).GetId()}, linked.Suitable...) {
-		n := view.Nodes.Get(id)
-		takesTasks := !tasks.NodeDown(n) && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
-		if takesTasks && volumes.CopiesLive(n) && slices.Contains(linked.Suitable, id) {
-			return id
-		}
-	}
-	return ""
 }
 
 func (s Router) failOver(w http.ResponseWriter, r *http.Request, vars map[string]string) error {

@@ -142,12 +142,12 @@ func (s Router) recordHome(ctx context.Context, name, nodeID string) error {
 	return s.use(ctx, name, nodeID)
 }
 
-func (s Router) use(ctx context.Context, name, nodeID string) error {
+func (s Router) use(ctx context.Context, name, nodeID string, with ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	leader, err := s.Node.Volumes(ctx)
 	if err == nil {
-		_, err = leader.Use(ctx, &skepv1.UseVolumeRequest{Volume: name, Node: nodeID})
+		_, err = leader.Use(ctx, &skepv1.UseVolumeRequest{Volume: name, Node: nodeID, With: with})
 	}
 	return err
 }

@@ -12,6 +12,8 @@ const (
 	// header ExportHeader has an [Export] in JSON. If the export breaks off, so does the connection.
 	ExportSuffix = "/export"
 	// ImportSuffix takes a PUT of a tar archive, and returns [Imported]. The parameter "node" chooses the new home.
+	// Each parameter "with" adds a volume. The parameters "from" are optional: they have the name in the archive for
+	// each volume, in order.
 	ImportSuffix = "/import"
 	// FailoverSuffix takes a POST, and returns the [Standby] that has become the current data.
 	FailoverSuffix = "/failover"
@@ -39,6 +41,8 @@ type Imported struct {
 	New bool `json:",omitempty"`
 	// FormerHome is set if the volume had another home.
 	FormerHome string `json:",omitempty"`
+	// With has the results for the volumes in the parameter "with", by name.
+	With map[string]Imported `json:",omitempty"`
 }
 
 // Standby is the standby that the label skep.standby asks for.

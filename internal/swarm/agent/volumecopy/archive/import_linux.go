@@ -2,9 +2,7 @@ package archive
 
 import (
 	"archive/tar"
-	"bufio"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,44 +21,51 @@ import (
 // maxPadding is the most bytes that may follow the end of a tar archive.
 const maxPadding = 16 << 20
 
-// Import creates the tree of an untrusted tar archive in Dir, and syncs it. The archive may be compressed with gzip.
-// Of an export of several volumes, it takes the one with this name.
-func (d Destination) Import(ctx context.Context, r io.Reader, name string) error {
-	u, err := d.newUnpacker()
-	if err != nil {
-		return err
+// Import creates the trees of an untrusted tar archive, each in the Dir of its destination, and syncs them. The archive
+// may be compressed with gzip. Of an export of several volumes, each destination gets the one that its key names. Any
+// other archive goes to a single destination as a whole.
+func Import(ctx context.Context, r io.Reader, to map[string]Destination) error {
+	var importers []*importer
+	for name, d := range to {
+		u, err := d.newUnpacker()
+		if err != nil {
+			return err
+		}
+		defer u.close()
+		importers = append(importers, &importer{unpacker: u, name: name})
 	}
-	defer u.close()
-	if r, err = decompress(r); err != nil {
+	r, err := decompress(r)
+	if err != nil {
 		return damaged(err)
 	}
-	sum, in := xxhash.New(), importer{unpacker: u, name: name}
+	sum := xxhash.New()
 	entries := tar.NewReader(io.TeeReader(io.MultiReader(r, cutOff{}), sum))
 	for ctx.Err() == nil {
 		want := checksumComment(sum)
 		h, err := entries.Next()
 		if errors.Is(err, io.EOF) {
-			return in.finish(r)
+			break
 		}
 		if err != nil {
 			return damaged(err)
 		}
-		if err := in.add(h, entries, want); err != nil {
-			return err
+		for _, in := range importers {
+			if err := in.add(new(*h), entries, want); err != nil {
+				return err
+			}
+			if len(to) > 1 && in.prefix == "" {
+				return invalid("the archive is no export of several volumes")
+			}
 		}
 		if _, err := io.Copy(io.Discard, entries); err != nil {
 			return damaged(err)
 		}
 	}
-	return ctx.Err()
-}
-
-func decompress(r io.Reader) (io.Reader, error) {
-	buffered := bufio.NewReaderSize(r, bufferSize)
-	if start, _ := buffered.Peek(2); string(start) == "\x1f\x8b" {
-		return gzip.NewReader(buffered)
+	err = ctx.Err()
+	for i := 0; i < len(importers) && err == nil; i++ {
+		err = importers[i].finish(r)
 	}
-	return buffered, nil
+	return err
 }
 
 func damaged(cause any) error {

@@ -15,14 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An export is a PAX archive. Its first and last entry are the directory "./", each with a comment, which other
-// programs ignore. The first has exportComment and the names of the volumes in JSON. The last has sumComment and the
-// XXH64 of all bytes up to the end of the previous entry, without its padding.
+// The format of an export is described at exportComment.
 const (
-	commentRecord = "comment"
-	exportComment = "skep export 1 "
-	sumComment    = "skep checksum "
-	xattrRecord   = "SCHILY.xattr."
+	sumComment  = "skep checksum "
+	xattrRecord = "SCHILY.xattr."
 )
 
 // Owner has the first IDs of an engine's userns-remap, or zeros. Tar archives have the IDs that containers see.
@@ -30,7 +26,7 @@ type Owner struct{ RootUID, RootGID int }
 
 // WriteTar writes trees that do not change as an export. A single tree is at the top of the archive. Each of several
 // trees is in a directory with its name.
-func WriteTar(ctx context.Context, w io.Writer, names, roots []string, owner Owner) error {
+func WriteTar(ctx context.Context, w io.Writer, contents Contents, roots []string, owner Owner) error {
 	out, sum := bufio.NewWriterSize(w, bufferSize), xxhash.New()
 	t := &tarWriter{
 		Writer: tar.NewWriter(io.MultiWriter(sum, out)), Owner: owner,
@@ -45,15 +41,22 @@ func WriteTar(ctx context.Context, w io.Writer, names, roots []string, owner Own
 		top = t.header(f, ".")
 		f.close()
 	}
-	list, _ := json.Marshal(names) // it cannot fail
+	list, _ := json.Marshal(contents.Names) // it cannot fail
 	top.PAXRecords[commentRecord] = exportComment + string(list)
 	if err := t.WriteHeader(top); err != nil {
 		return err
 	}
+	if len(contents.Anonymous) > 0 {
+		list, _ = json.Marshal(contents.Anonymous)
+		top.PAXRecords[commentRecord] = anonymousComment + string(list)
+		if err := t.WriteHeader(top); err != nil {
+			return err
+		}
+	}
 	for i, root := range roots {
 		name := "."
 		if len(roots) > 1 {
-			name += path.Join("/", names[i])
+			name += path.Join("/", contents.Names[i])
 		}
 		if err := t.write(ctx, file{unix.AT_FDCWD, root, notOpen}, name); err != nil {
 			return err

@@ -17,7 +17,7 @@ import (
 func exportOf(tb testing.TB, names []string, roots ...string) []byte {
 	tb.Helper()
 	var out bytes.Buffer
-	must(tb, WriteTar(tb.Context(), &out, names, roots, Owner{}))
+	must(tb, WriteTar(tb.Context(), &out, Contents{Names: names}, roots, Owner{}))
 	return out.Bytes()
 }
 
@@ -27,7 +27,7 @@ func imported(t *testing.T, base string, archive []byte, name string) (map[strin
 	dir := filepath.Join(base, "staged")
 	must(t, os.Mkdir(dir, 0o700))
 	defer func() { must(t, os.RemoveAll(dir)) }()
-	if err := (Destination{Dir: dir}).Import(t.Context(), bytes.NewReader(archive), name); err != nil {
+	if err := Import(t.Context(), bytes.NewReader(archive), map[string]Destination{name: {Dir: dir}}); err != nil {
 		return nil, err
 	}
 	return describe(t, filepath.Join(dir, TreeName)), nil
@@ -119,7 +119,7 @@ func FuzzImport_writesOnlyInsideItsDirectory(f *testing.F) {
 		base := memoryDir(t, "size=4m")
 		must(t, errors.Join(os.Mkdir(base+"/outside", 0o755), os.Mkdir(base+"/staged", 0o700), writeAt(base+"/outside/file", nil, 0)))
 		before := describe(t, base+"/outside")
-		_ = Destination{Dir: base + "/staged"}.Import(t.Context(), bytes.NewReader(archive), "data")
+		_ = Import(t.Context(), bytes.NewReader(archive), map[string]Destination{"data": {Dir: base + "/staged"}})
 		if diff := cmp.Diff(before, describe(t, base+"/outside")); diff != "" {
 			t.Error(diff)
 		}
@@ -134,11 +134,34 @@ func TestImport_takesPathsThatAreLongerThanASystemCallAllows(t *testing.T) {
 	deep := strings.Repeat(strings.Repeat("d", 200)+"/", 30)
 	must(t, errors.Join(root.MkdirAll(deep, 0o755), root.WriteFile(deep+"file", []byte("rows"), 0o644)))
 	to := Destination{Dir: base}
-	must(t, to.Import(t.Context(), bytes.NewReader(exportOf(t, []string{"data"}, source)), "data"))
+	must(t, Import(t.Context(), bytes.NewReader(exportOf(t, []string{"data"}, source)), map[string]Destination{"data": to}))
 	result, err := os.OpenRoot(base + "/" + TreeName)
 	must(t, err)
 	defer result.Close()
 	if got, err := result.ReadFile(deep + "file"); string(got) != "rows" {
 		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestImport_stagesSeveralVolumesInOneReading(t *testing.T) {
+	a, b := memoryDir(t, ""), memoryDir(t, "")
+	must(t, errors.Join(writeAt(a+"/rows", []byte("rows"), 3*bufferSize), writeAt(b+"/picture", []byte("cat"), 0)))
+	want := Contents{Names: []string{"/srv/a", "b", "other"}, Anonymous: map[string]string{"web.1:/files": "b"}}
+	var pipe bytes.Buffer
+	must(t, WriteTar(t.Context(), &pipe, want, []string{a, b, b}, Owner{}))
+	got, whole := ReadContents(&pipe)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+	to := map[string]Destination{"/srv/a": {Dir: memoryDir(t, "")}, "b": {Dir: memoryDir(t, "")}}
+	must(t, Import(t.Context(), whole, to))
+	for name, source := range map[string]string{"/srv/a": a, "b": b} {
+		if diff := cmp.Diff(describe(t, source), describe(t, filepath.Join(to[name].Dir, TreeName))); diff != "" {
+			t.Errorf("%s: %s", name, diff)
+		}
+	}
+	err := Import(t.Context(), bytes.NewReader(exportOf(t, []string{"b"}, b)), to)
+	if err == nil || !strings.Contains(err.Error(), "no export of several") {
+		t.Errorf("one volume for two destinations: %v", err)
 	}
 }

@@ -105,26 +105,33 @@ var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$`)
 
 // Use implements skepv1.VolumesServer.
 func (s *Server) Use(ctx context.Context, req *skepv1.UseVolumeRequest) (*skepv1.UseVolumeResponse, error) {
-	isPath := localvolume.IsDirectory(req.GetVolume()) && req.GetVolume() == path.Clean(req.GetVolume())
-	if !validName.MatchString(req.GetVolume()) && !isPath {
-		return nil, status.Errorf(codes.InvalidArgument, "%.80q is not the name of a volume", req.GetVolume())
-	}
 	n, err := volumes.FindNode(s.store.View(), req.GetNode())
 	if err != nil {
 		return nil, toStatus(err)
+	}
+	names, found := append([]string{req.GetVolume()}, req.GetWith()...), map[string]localvolume.Facts{}
+	for _, name := range names {
+		isPath := localvolume.IsDirectory(name) && name == path.Clean(name)
+		if !validName.MatchString(name) && !isPath {
+			return nil, status.Errorf(codes.InvalidArgument, "%.80q is not the name of a volume", name)
+		}
 	}
 	if req.GetReserve() {
 		err := s.store.Update(ctx, func(tx *store.Tx) error { return volumes.Reserve(tx, req.GetVolume(), n) })
 		return &skepv1.UseVolumeResponse{}, toStatus(err)
 	}
-	found, err := s.verify(ctx, n, req.GetVolume())
-	if err != nil {
-		return nil, toStatus(err)
+	for _, name := range names {
+		if found[name], err = s.verify(ctx, n, name); err != nil {
+			return nil, toStatus(err)
+		}
 	}
-	err = s.store.Update(ctx, func(tx *store.Tx) error {
-		return volumes.Use(tx, req.GetVolume(), n.GetId(), found, time.Now())
+	err = s.store.Update(ctx, func(tx *store.Tx) (err error) {
+		for _, name := range names {
+			err = cmp.Or(err, volumes.Use(tx, name, n.GetId(), found[name], time.Now()))
+		}
+		return err
 	})
-	return &skepv1.UseVolumeResponse{Verified: found.Exists}, toStatus(err)
+	return &skepv1.UseVolumeResponse{Verified: found[names[0]].Exists}, toStatus(err)
 }
 
 // verify returns an error if a node does not have the data of a volume. It returns no facts if the node cannot

@@ -279,3 +279,17 @@ func TestList_marksANodeThatHasJoinedAgain(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
+
+func TestUse_changesAllRecordsOrNone(t *testing.T) {
+	moving := placed("moving", "a")
+	moving.Move = &localvolume.Move{ID: "m"}
+	s := newStore(t, placed("db", "a"), placed("wal", "a"), moving)
+	for _, c := range []struct{ with, home string }{{"moving", "a"}, {"wal", "b"}} {
+		_, err := volumeapi.New(s, nil, nil).Use(t.Context(), &skepv1.UseVolumeRequest{Volume: "db", Node: "b", With: []string{c.with}})
+		for _, name := range []string{"db", c.with} {
+			if got := volumes.Get(s.View(), name).Node.ID; got != c.home {
+				t.Errorf("with %s: %s is on %s: %v", c.with, name, got, err)
+			}
+		}
+	}
+}

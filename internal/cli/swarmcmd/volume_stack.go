@@ -1,0 +1,154 @@
+package swarmcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// withStack adds the flag --stack, which takes the place of the VOLUME arguments of a command.
+func withStack(cmd *cobra.Command, stack *string) *cobra.Command {
+	cmd.Flags().StringVar(stack, "stack", "", "take all data of this `STACK` instead of VOLUME")
+	checkVolumes := cmd.Args
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case *stack == "":
+			return checkVolumes(cmd, args)
+		case strings.Contains(*stack, "/"): // it would lead to another route
+			return command.Usagef("%q is not the name of a stack", *stack)
+		case checkVolumes(cmd, args) == nil:
+			return command.Usagef("give either --stack or VOLUME")
+		case checkVolumes(cmd, append([]string{*stack}, args...)) != nil:
+			return command.Usagef("the form with --stack is: %s", strings.Replace(cmd.UseLine(), "VOLUME", "--stack STACK", 1))
+		}
+		return nil
+	}
+	return cmd
+}
+
+// gather moves all data of the stack to the node. A move takes the volume's whole group along. The moves run one after
+// another, so that the managers check the room for each beside the services that have arrived.
+func (m *volumeMove) gather(ctx context.Context) error {
+	all, err := m.manager.StackVolumes(ctx, m.stack, m.node, false)
+	if err != nil {
+		return err
+	}
+	for _, v := range all {
+		if v.Stays != "" || v.Empty || slices.Contains(m.taken, v.Name) {
+			continue
+		}
+		m.name = v.Name
+		if err := m.run(ctx); err != nil {
+			return err
+		}
+	}
+	for _, v := range all {
+		if !slices.Contains(m.taken, v.Name) {
+			fmt.Fprintf(m.out, "%s stays where it is: %s.\n", v.Name, words.Printable(cmp.Or(v.Stays, "it has no data yet")))
+		}
+	}
+	if len(m.taken) == 0 {
+		return fmt.Errorf("no data of stack %s can move to %s", m.stack, m.node)
+	}
+	return nil
+}
+
+// cancelStack undoes all moves of the stack's data that are in progress.
+func (m *volumeMove) cancelStack(ctx context.Context) error {
+	all, err := m.manager.StackVolumes(ctx, m.stack, "", false)
+	canceled := map[string]bool{}
+	for _, v := range all {
+		if v.MoveID != "" && !canceled[v.MoveID] {
+			m.name, canceled[v.MoveID] = v.Name, true
+			err = errors.Join(err, m.cancel(ctx))
+		}
+	}
+	if err == nil && len(canceled) == 0 {
+		return fmt.Errorf("no data of stack %s is being moved", m.stack)
+	}
+	return err
+}
+
+// namesToExport returns the data of a stack, or an error if that has several homes.
+func namesToExport(ctx context.Context, manager *skepclient.Client, stack string, out io.Writer) (names []string, err error) {
+	all, err := manager.StackVolumes(ctx, stack, "", false)
+	byHome := map[string][]string{}
+	for _, v := range all {
+		if v.Empty {
+			fmt.Fprintf(out, "Warning: %s has no data yet, and is left out.\n", v.Name)
+			continue
+		}
+		names = append(names, v.Name)
+		if v.Home.ID != "" { // or else the export says what is wrong
+			byHome[nodeArgument(v.Home)] = append(byHome[nodeArgument(v.Home)], v.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil, cmp.Or(err, fmt.Errorf("stack %s has no data yet", stack))
+	}
+	if len(byHome) <= 1 {
+		return names, nil
+	}
+	advice, exports := "Export each home by itself:", ""
+	for _, home := range slices.Sorted(maps.Keys(byHome)) {
+		exports += fmt.Sprintf("\n  skep volume export -o %s-%s.tar %s", stack, home, strings.Join(byHome[home], " "))
+		moving, err := manager.StackVolumes(ctx, stack, home, false)
+		if err == nil && !slices.ContainsFunc(moving, func(v volumestatus.StackVolume) bool { return v.Stays != "" || v.Lost }) {
+			advice = fmt.Sprintf("Gather it:\n  skep volume move --stack %s %s\nOr export each home by itself:", stack, home)
+		}
+	}
+	return nil, fmt.Errorf("the data of stack %s is on several nodes, so it has no one moment. %s%s", stack, advice, exports)
+}
+
+// sourcesToImport returns the result of matchArchive for a stack, and a reader that has all of in again.
+func sourcesToImport(
+	ctx context.Context, manager *skepclient.Client, stack string, in io.Reader, out io.Writer,
+) (sources map[string]string, whole io.Reader, err error) {
+	all, err := manager.StackVolumes(ctx, stack, "", true)
+	if err != nil {
+		return nil, nil, err
+	}
+	contents, whole := archive.ReadContents(in)
+	if sources = matchArchive(all, contents, out); len(sources) == 0 {
+		err = fmt.Errorf("the archive is no export of the data of stack %s; to import other archives, name a VOLUME", stack)
+	}
+	return sources, whole, err
+}
+
+// matchArchive returns the name in an archive for each volume of a stack that the archive has, and warns of the rest on
+// both sides. Only the stack's own names become keys, so an archive cannot choose where it is written.
+func matchArchive(all []volumestatus.StackVolume, has archive.Contents, out io.Writer) (sources map[string]string) {
+	sources = map[string]string{}
+	for _, v := range all {
+		source := cmp.Or(has.Anonymous[v.Mount], v.Name)
+		// The list is sorted, so a directory comes before the paths that it brings along.
+		isInside := localvolume.Outermost(slices.Collect(maps.Keys(sources)), v.Name) != v.Name
+		switch {
+		case slices.Contains(has.Names, source), isInside && !v.Empty:
+			sources[v.Name] = source
+		case !isInside:
+			fmt.Fprintf(out, "Warning: the archive lacks %s, which stays as it is.\n", v.Name)
+		}
+	}
+	for _, name := range has.Names {
+		if !slices.Contains(slices.Collect(maps.Values(sources)), name) {
+			fmt.Fprintf(out, "Warning: %q is left out, because the stack has no such data. If it should, deploy the stack "+
+				"with the same name and paths, let each replica start once, and import again.\n", name)
+		}
+	}
+	return sources
+}
