@@ -77,6 +77,7 @@ func TestPaths_areDataLikeVolumes(t *testing.T) {
 		}
 		out, _ := s.trySkepVolume("import", "-i", work+"/all.tar", inner)
 		must(t, contains(out, "only as a part of "+outer))
+		s.skepVolume(t, "use", inner, "n3")
 		s.update(t, "db", "--replicas", "1")
 		wantOn(t, s.n3)
 	})

@@ -94,6 +94,11 @@ func (in *importer) add(h *tar.Header, content io.Reader, wantSum string) error 
 		if err := json.Unmarshal([]byte(list), &names); err != nil {
 			return damaged(err)
 		}
+		for _, outer := range names {
+			if strings.HasPrefix(in.name, outer+"/") && !slices.Contains(names, in.name) {
+				return invalid("the archive has %s only as a part of %s; import that", in.name, outer)
+			}
+		}
 		if len(names) > 1 && !slices.Contains(names, in.name) {
 			return invalid("the archive has the volumes %.300s; import one of these. For another name, unpack it as "+
 				"root, and import the output of tar -cC VOLUME .", strings.Join(names, ", "))
