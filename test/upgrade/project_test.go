@@ -27,7 +27,8 @@ func (s *swarm) createProject(t *testing.T) {
 	t.Helper()
 	home := s.nodes[0]
 	deploy := func(release int, labels string) {
-		const write = `mkdir -p /srv/site/conf && cd /srv/site && echo set >conf/file && echo "$0" >compose.yaml`
+		// A small directory would become configs.
+		const write = `mkdir -p /srv/site/conf && cd /srv/site && truncate -s 8M conf/file && echo "$0" >compose.yaml`
 		s.skep(t, home.Name, "sh", "-c", write, fmt.Sprintf(projectStack, release, labels))
 		s.deployProject(t, s.released)
 	}
