@@ -32,6 +32,8 @@ type homePlan struct {
 	homes, problems map[string]string
 	// stacks counts the present and planned bundles, by node ID and stack.
 	stacks map[string]map[string]int
+	// recorded has the IDs of the present homes, by stack. A planned home may yet change, as with a new leader.
+	recorded map[string][]string
 	// replicas has the replicas of each bundle that do not run at its home in their present version.
 	replicas map[*volumes.Bundle][]replica
 	// unstarted has those of the replicas that have no room on any node yet.
@@ -80,7 +82,7 @@ func (cs *clusterState) homePlanOf(r *round) *homePlan {
 // planHomes gives each bundle a home. It leaves the reservations on the nodes as they were.
 func (cs *clusterState) planHomes(r *round, bundles []*volumes.Bundle) *homePlan {
 	p := &homePlan{
-		cs: cs, round: r, homes: map[string]string{}, problems: map[string]string{},
+		cs: cs, round: r, homes: map[string]string{}, problems: map[string]string{}, recorded: map[string][]string{},
 		stacks: map[string]map[string]int{}, replicas: map[*volumes.Bundle][]replica{},
 	}
 	for _, b := range bundles {
@@ -99,6 +101,7 @@ func (cs *clusterState) planHomes(r *round, bundles []*volumes.Bundle) *homePlan
 	}
 	slices.SortStableFunc(bundles, func(a, b *volumes.Bundle) int { return choices[a] - choices[b] })
 	for i, b := range bundles {
+		p.recorded[b.Stack] = append(p.recorded[b.Stack], b.Home)
 		if b.Home == "" {
 			b.Home = p.bestNode(b, bundles[i:])
 		}
@@ -231,7 +234,7 @@ func (cs *clusterState) isAwayFromHome(r *round, t *swarmv1.Task, nodeID string)
 		return false
 	}
 	stack := localvolume.HomeStack(r.view.Services.Get(t.GetServiceId()), localvolume.Mount{NeedsHome: true, PerSlot: true})
-	return stack != "" && cs.homePlanOf(r).stacks[nodeID][stack] == 0
+	return stack != "" && !slices.Contains(cs.homePlanOf(r).recorded[stack], nodeID)
 }
 
 func oneIf(condition bool) int {
