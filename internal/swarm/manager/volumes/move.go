@@ -203,7 +203,9 @@ func (g *Group) Targets(automatic bool, reserved map[string]*nodeset.Allocation,
 	for n := range g.view.Nodes.All() {
 		id, moving := n.GetId(), g.To(n, automatic)
 		switch err := moving.CheckMove(n, reserved[id]); {
-		case id == g.Home().ID, slices.Contains(unfit, id):
+		case id == g.Home().ID:
+		case err == nil && slices.Contains(unfit, id):
+			most = max(most, len(moving.Records)) // a failed attempt must not split the group
 		case err != nil:
 			example = cmp.Or(example, " ("+err.Error()+")")
 		case !moving.KeepsCopiesOn(id):
@@ -213,7 +215,7 @@ func (g *Group) Targets(automatic bool, reserved map[string]*nodeset.Allocation,
 			bySize[size], most = append(bySize[size], id), max(most, size)
 		}
 	}
-	if most == 0 {
+	if len(bySize[most]) == 0 {
 		return nil, unmet("no other node can take it%s", example)
 	}
 	return bySize[most], nil

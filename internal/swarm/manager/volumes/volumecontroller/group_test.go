@@ -90,6 +90,9 @@ func TestGroup_movesTogetherExceptForWhatIsTiedToItsHome(t *testing.T) {
 		s.member("app", mounting("/shop/html/uploads"), constrained("node.id!=n2"))
 		s.member("web", mounting("/shop/html:ro"))
 		s.member("proxy", mounting("certificates"), constrained("node.id==n1"))
+		// These engines do not copy a directory with the one around it.
+		s.fill("n1", "/shop/html/uploads", "")
+		s.fill("n3", "/shop/html/uploads", "")
 		s.setAvailability("n1", swarmv1.NodeSpec_DRAIN)
 		s.wantDataOn("n3", "data", "/shop/html", "/shop/html/uploads")
 		if s.record("data").LastMove.ID != s.record("/shop/html").LastMove.ID {
