@@ -32,7 +32,7 @@ func (p Present) Restore(recorded *swarmv1.ServiceSpec) *swarmv1.ServiceSpec {
 	s.Spec.Annotations.Labels = map[string]string{}
 	maps.Copy(labelsOf(s), recorded.GetAnnotations().GetLabels())
 	if p.Service != nil {
-		keepPaths(s, p.Service)
+		p.keepPaths(s, p.Service)
 		keepProtection(s, p.Service)
 	} else {
 		p.joinStack(s)
@@ -57,13 +57,18 @@ func Notes(recorded, restored *swarmv1.ServiceSpec) (notes []string) {
 }
 
 // keepPaths gives s the present paths of a project that was moved, and adds the present data paths that s mounts.
-func keepPaths(s, present *swarmv1.Service) {
+//
+// A directory that no service has written to is a part of its release, as with a folder for each release. So it does go
+// back, if the earlier one is still at the same home.
+func (p Present) keepPaths(s, present *swarmv1.Service) {
 	before, now := localvolume.ProjectPlaces(s.GetSpec()), localvolume.ProjectPlaces(present.GetSpec())
 	listed := append(skeplabel.DataPaths.In(labelsOf(s)), skeplabel.DataPaths.In(labelsOf(present))...)
 	delete(labelsOf(s), string(skeplabel.DataPaths))
 	for _, m := range s.GetSpec().GetTask().GetContainer().GetMounts() {
 		for key, place := range now {
-			if old, had := before[key]; had && m.GetSource() == old.Source && place.Source != old.Source {
+			old, had := before[key]
+			goesBack := !place.Written && p.Home(old.Source) != nil && p.Home(old.Source) == p.Home(place.Source)
+			if had && m.GetSource() == old.Source && place.Source != old.Source && !goesBack {
 				m.Source = place.Source
 				labelsOf(s)[localvolume.ProjectLabel] = labelsOf(present)[localvolume.ProjectLabel]
 			}
@@ -96,7 +101,7 @@ func keepProtection(s, present *swarmv1.Service) {
 // joinStack gives a service that is created again the paths and the protection of the rest of its stack.
 func (p Present) joinStack(s *swarmv1.Service) {
 	for _, other := range p.Stack {
-		keepPaths(s, other)
+		p.keepPaths(s, other)
 		for _, label := range []string{skeplabel.Standby, skeplabel.Data} {
 			if value := labelsOf(other)[label]; value != "" && !tasks.IsGlobal(s) && !leaves(s) {
 				labelsOf(s)[label] = value

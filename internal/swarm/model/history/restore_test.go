@@ -37,7 +37,11 @@ func TestRestore_changesNeitherThePlaceOfDataNorItsProtection(t *testing.T) {
 	project := func(dir string) string {
 		return ` skep-deploy.paths={"Places":{"db":{"Source":"` + dir + `"}}}` + paths + `["` + dir + `"]`
 	}
-	homes := map[string]*swarmv1.Node{"db": {Id: "n2"}, "db2": {Id: "n2"}}
+	written := func(dir string) string {
+		return strings.Replace(project(dir), `"Source"`, `"Written":true,"Source"`, 1)
+	}
+	n2 := &swarmv1.Node{Id: "n2"}
+	homes := map[string]*swarmv1.Node{"db": n2, "db2": n2, "/v1": n2, "/v2": n2}
 	for name, c := range map[string]struct {
 		recorded, present, other, want string
 		notes                          int
@@ -54,6 +58,8 @@ func TestRestore_changesNeitherThePlaceOfDataNorItsProtection(t *testing.T) {
 			recorded: "/a /b" + paths + `["/a"]`, present: "/b /c" + paths + `["/b","/c"]`, want: "/a /b" + paths + `["/a","/b"]`,
 		},
 		"a moved project":      {recorded: "/a" + project("/a"), present: "/b" + project("/b"), want: "/b" + project("/b")},
+		"a copied project":     {recorded: "/v1" + written("/v1"), present: "/v2" + written("/v2"), want: "/v2" + written("/v2")},
+		"files of a release":   {recorded: "/v1" + project("/v1"), present: "/v2" + project("/v2"), want: "/v1" + project("/v1")},
 		"an unconfirmed place": {recorded: "/a" + project("/a"), present: project("/etc"), want: "/a" + project("/a")},
 		"a removed service": {
 			recorded: "/a" + project("/a"), other: "/b skep.standby=1m" + project("/b"), want: "/b skep.standby=1m" + project("/b"),

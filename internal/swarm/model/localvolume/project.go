@@ -13,7 +13,10 @@ import (
 const ProjectLabel = "skep-deploy.paths"
 
 // ProjectPlace is an absolute path, and the hostname of the node on which a deploy has found it. Node may be empty.
-type ProjectPlace struct{ Source, Node string }
+type ProjectPlace struct {
+	Source, Node string
+	Written      bool
+}
 
 // ProjectPlaces returns the places in ProjectLabel that the bind mounts of a spec confirm, by the path in the project.
 func ProjectPlaces(spec *swarmv1.ServiceSpec) map[string]ProjectPlace {

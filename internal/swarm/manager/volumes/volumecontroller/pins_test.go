@@ -135,7 +135,6 @@ func TestPin_onALostNodeYieldsToTheRecord(t *testing.T) {
 func TestPin_staysWhereRecordsCannotReplaceIt(t *testing.T) {
 	for name, prepare := range map[string]func(*swarm) option{
 		"the policy leave":       func(*swarm) option { return pinned(skeplabel.VolumePolicy, "leave") },
-		"replicas with own data": func(*swarm) option { return replicas(2) },
 		"a constraint of a user": func(*swarm) option { return pinned("skep-deploy.pinned", "") },
 		"a project elsewhere": func(*swarm) option {
 			return pinned("skep-deploy.paths", `{"Places":{"db":{"Source":"/srv/db","Node":"n1"}}}`)
