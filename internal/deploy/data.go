@@ -51,7 +51,7 @@ func (d *Deployment) findProject(ctx context.Context, s *plan.State) error {
 	if !s.User.IsAdmin() || !path.IsAbs(dir) { // only admins mount the paths of nodes, and no node runs Windows
 		return nil
 	}
-	answers, err := d.api.FindPaths(ctx, append(d.writtenPaths(), dir))
+	answers, err := d.api.FindPaths(ctx, append(d.mountedPaths(), dir))
 	// A value that is not available matches no node.
 	hostname, _ := os.Hostname()
 	home, _ := os.UserHomeDir()
@@ -80,11 +80,11 @@ func (d *Deployment) findProject(ctx context.Context, s *plan.State) error {
 	return err
 }
 
-// writtenPaths returns the sources of the writable bind mounts in the files, as paths of this machine.
-func (d *Deployment) writtenPaths() (paths []string) {
+// mountedPaths returns the sources of the bind mounts in the files, as paths of this machine.
+func (d *Deployment) mountedPaths() (paths []string) {
 	for _, service := range d.project.Services {
 		for _, v := range service.Volumes {
-			if v.Type == types.VolumeTypeBind && !v.ReadOnly {
+			if v.Type == types.VolumeTypeBind {
 				paths = append(paths, path.Clean(v.Source))
 			}
 		}
@@ -114,7 +114,7 @@ func (d *Deployment) provideData(ctx context.Context) error {
 		case v.Upload != nil && v.Upload.IsNeeded:
 			err = d.upload(ctx, v)
 		case v.ChosenID != "" && v.Planned != "":
-			err = d.api.ReserveHome(ctx, v.Name, v.ChosenID)
+			err = d.api.ReserveHome(ctx, v.Name, v.ChosenID, d.stack.Name)
 		case v.ChosenID != "":
 			_, err = d.api.UseVolume(ctx, v.Name, v.ChosenID, d.stack.Name)
 		}

@@ -14,6 +14,6 @@ func (c *Client) PlanHomes(ctx context.Context, stack string, question volumesta
 }
 
 // ReserveHome makes a node the home of a directory that does not exist yet.
-func (c *Client) ReserveHome(ctx context.Context, name, node string) error {
-	return c.do(ctx, post(volumePath(name)+"/use", url.Values{"node": {node}, "reserve": {"true"}}, nil))
+func (c *Client) ReserveHome(ctx context.Context, name, node, stack string) error {
+	return c.do(ctx, post(volumePath(name)+"/use", url.Values{"node": {node}, "stack": {stack}, "reserve": {"true"}}, nil))
 }

@@ -41,6 +41,19 @@ func TestDeploy_keepsThePathsOfAProject(t *testing.T) {
 		}
 		must(t, contains(s.shell(t, "n2", "cat /srv/onnode/data/media/photo"), "uploaded"))
 	})
+	step(t, "a folder that was renamed keeps its data, and gets no second writer", func(t *testing.T) {
+		out := s.shell(t, "n2", `mv /srv/onnode /srv/renamed && cd /srv/renamed && ! "$1" deploy -H "$2"`, s.exe, s.host)
+		must(t, contains(out, "which service onnode_web writes to", "skep deploy onnode"))
+		out = s.shell(t, "n2", `cd /srv/renamed && "$1" deploy -H "$2" onnode`, s.exe, s.host)
+		must(t, contains(out, "./data/media is now /srv/renamed/data/media"))
+		must(t, onNode.hasData("first page"))
+	})
+	step(t, "they move, and a rollback leaves them there", func(t *testing.T) {
+		s.shell(t, "n2", `"$1" volume move -H "$2" --stack onnode n3 && "$1" rollback -H "$2" onnode`, s.exe, s.host)
+		eventually(t, func() error { return onNode.hasData("first page") })
+		onNode.docker(t, "exec", "onnode_web.1", "tiny", "write", "/media/later", "after the move")
+		must(t, contains(s.shell(t, "n3", "cat /srv/renamed/data/media/later"), "after the move"))
+	})
 	step(t, "a deploy from another folder finds the data and brings the source", func(t *testing.T) {
 		for _, p := range both {
 			other := s.newDataProject(t, p.name)

@@ -321,10 +321,12 @@ type UseVolumeRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Volume string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
 	Node   string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Set for a directory that has no home, and that its first task will create on the node.
-	Reserve bool `protobuf:"varint,10,opt,name=reserve,proto3" json:"reserve,omitempty"`
 	// Further volumes, which change in the same transaction. A leader without the capability StackData ignores them.
-	With          []string `protobuf:"bytes,3,rep,name=with,proto3" json:"with,omitempty"`
+	With []string `protobuf:"bytes,3,rep,name=with,proto3" json:"with,omitempty"`
+	// Set for a directory that has no home, and that its first task will create on the node.
+	Reserve bool `protobuf:"varint,4,opt,name=reserve,proto3" json:"reserve,omitempty"`
+	// The stack that a deploy is about to give the volume to, or empty.
+	Stack         string `protobuf:"bytes,5,opt,name=stack,proto3" json:"stack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -373,6 +375,13 @@ func (x *UseVolumeRequest) GetNode() string {
 	return ""
 }
 
+func (x *UseVolumeRequest) GetWith() []string {
+	if x != nil {
+		return x.With
+	}
+	return nil
+}
+
 func (x *UseVolumeRequest) GetReserve() bool {
 	if x != nil {
 		return x.Reserve
@@ -380,11 +389,11 @@ func (x *UseVolumeRequest) GetReserve() bool {
 	return false
 }
 
-func (x *UseVolumeRequest) GetWith() []string {
+func (x *UseVolumeRequest) GetStack() string {
 	if x != nil {
-		return x.With
+		return x.Stack
 	}
-	return nil
+	return ""
 }
 
 type UseVolumeResponse struct {
@@ -860,13 +869,13 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"\avolumes\x18\x02 \x03(\tR\avolumes\"+\n" +
 	"\x11CancelMoveRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\"\x14\n" +
-	"\x12CancelMoveResponse\"l\n" +
+	"\x12CancelMoveResponse\"\x82\x01\n" +
 	"\x10UseVolumeRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
-	"\areserve\x18\n" +
-	" \x01(\bR\areserve\x12\x12\n" +
-	"\x04with\x18\x03 \x03(\tR\x04with\"/\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
+	"\x04with\x18\x03 \x03(\tR\x04with\x12\x18\n" +
+	"\areserve\x18\x04 \x01(\bR\areserve\x12\x14\n" +
+	"\x05stack\x18\x05 \x01(\tR\x05stack\"/\n" +
 	"\x11UseVolumeResponse\x12\x1a\n" +
 	"\bverified\x18\x01 \x01(\bR\bverified\"-\n" +
 	"\x13GiveUpVolumeRequest\x12\x16\n" +

@@ -12,9 +12,6 @@ import (
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
-// pinnedLabel marks a service that release 0.3.0 has tied to the node of its paths, with its last constraint.
-const pinnedLabel = "skep-deploy.pinned"
-
 // addPathSettings adds to a spec what the managers have asked for.
 func (p *planner) addPathSettings(service *draft) {
 	for _, setting := range p.have.Homes.Paths[service.Spec.Name] {
@@ -64,8 +61,8 @@ func (service *draft) keepConstraints(withExclusions bool) {
 			placement.Constraints = appendNew(placement.Constraints, constraint)
 		}
 	}
-	if pin != "" && service.old.Spec.Labels[pinnedLabel] != "" {
-		placement.Constraints, service.Spec.Labels[pinnedLabel] = appendNew(placement.Constraints, pin), "true"
+	if pin != "" && service.old.Spec.Labels[skeplabel.PinnedLabel] != "" {
+		placement.Constraints, service.Spec.Labels[skeplabel.PinnedLabel] = appendNew(placement.Constraints, pin), "true"
 	}
 }
 

@@ -81,7 +81,7 @@ func diff(from, to swarm.ServiceSpec, reveal bool) (fields []Field) {
 func isRedundant(path string) bool {
 	isID := strings.HasSuffix(path, ".SecretID") || strings.HasSuffix(path, ".ConfigID")
 	isOwnLabel := slices.Contains([]string{ // the plan's data says the same
-		projectpath.Label, pinnedLabel, string(skeplabel.DataPaths), string(skeplabel.MachinePaths),
+		projectpath.Label, skeplabel.PinnedLabel, string(skeplabel.DataPaths), string(skeplabel.MachinePaths),
 	}, strings.TrimPrefix(path, "Labels."))
 	return isID || isOwnLabel || path == "ForceUpdate" || path == "Labels."+stack.ImageLabel
 }

@@ -109,7 +109,7 @@ func TestNew_namesTheMoveAfterWhichAStackNeedsOneMachine(t *testing.T) {
 	file := mounting("named:/n", "/srv/a:/a", "/srv/b:/b")
 	m := newMachines(t, nil).want(file).apply("n1")
 	m.record("shop_named", "n3", "shop_a")
-	m.want(file, "each of 2 machines for its data: n1 and n3", "!update")
+	m.want(file, "each of 2 machines for its data: n1 and n3", "skep volume move --stack shop n1", "!update")
 }
 
 func TestNew_warnsOfAStandbyThatConstraintsPrevent(t *testing.T) {

@@ -13,11 +13,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // Label of a service has the part of its stack's [Layout] that the service uses, as JSON. Fields are only added.
 // Deployers can write it too: see [Confirmed].
-const Label = "skep-deploy.paths"
+const Label = localvolume.ProjectLabel
 
 // Layout says where the paths of a project are. A stack keeps it from one deploy to the next.
 type Layout struct {

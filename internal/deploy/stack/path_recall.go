@@ -96,10 +96,10 @@ func (t *translator) followProject() {
 		former, named := t.recordOf(place.Source), t.recordOf(here.Source)
 		isIdle := former.Current == nil || len(former.Current.Services) == 0
 		isNamed := named.State == localvolume.Placed && named.Owner == "" && len(named.Services) == 0
-		isOtherPath := place.Written && !place.IsVolume() && !here.IsVolume() && here.Source != place.Source
+		isOtherPath := (place.Written || t.touchesData(key)) && !place.IsVolume() && !here.IsVolume() && here.Source != place.Source
 		if isOtherPath && (t.target.MovedFrom[here.Source] == place.Source || isNamed && isIdle) {
 			t.note("%s is now %s, and no longer %s", key, here.Source, place.Source)
-			here.Written = true
+			here.Written = place.Written
 			t.before.Places[key], t.before.Root = here, &t.target.Here
 		}
 	}

@@ -15,9 +15,6 @@ import (
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
-// LayoutLabel of a service says where the paths of its project are. Package deploy/projectpath defines its value.
-const LayoutLabel = "skep-deploy.paths"
-
 // checkBinds allows only the bind mounts of the stored service, if they lie in its project and u has ProjectMounts.
 //
 // Two labels say that a path lies in the project, and both must be an admin's. No deployer can add to DataPaths. And
@@ -42,7 +39,10 @@ func (u *User) checkBinds(spec *swarmv1.ServiceSpec, facts Facts) error {
 		return nil
 	}
 	if len(binds) > 0 && (len(binds) != len(given) || !reflect.DeepEqual(layoutOf(spec), layoutOf(facts.Stored))) {
-		return u.deny("remove a bind mount, or change its place in the label %s: ask an admin", LayoutLabel)
+		return u.deny("remove a bind mount, or change its place in the label %s: ask an admin", localvolume.ProjectLabel)
+	}
+	if spec.GetAnnotations().GetLabels()[skeplabel.PinnedLabel] != "" { // the leader makes DataPaths of it
+		return u.deny("set the label %s: remove it, or ask an admin", skeplabel.PinnedLabel)
 	}
 	for _, list := range []skeplabel.PathList{skeplabel.DataPaths, skeplabel.MachinePaths} {
 		paths := list.In(spec.GetAnnotations().GetLabels())
@@ -67,7 +67,7 @@ func isInProject(m *swarmv1.Mount, stored *swarmv1.ServiceSpec) bool {
 	return false
 }
 
-// layout is the part of LayoutLabel that describes bind mounts.
+// layout is the part of localvolume.ProjectLabel that describes bind mounts.
 type layout struct {
 	Root   struct{ Node, Dir, Home string }
 	Places map[string]place
@@ -76,7 +76,7 @@ type layout struct {
 type place struct{ Source, Node string }
 
 func layoutOf(spec *swarmv1.ServiceSpec) (l layout) {
-	_ = json.Unmarshal([]byte(spec.GetAnnotations().GetLabels()[LayoutLabel]), &l) // an invalid label has no places
+	_ = json.Unmarshal([]byte(spec.GetAnnotations().GetLabels()[localvolume.ProjectLabel]), &l) // an invalid label has no places
 	binds := bindsOf(spec)
 	maps.DeleteFunc(l.Places, func(_ string, p place) bool {
 		return !slices.ContainsFunc(binds, func(m *swarmv1.Mount) bool { return m.GetSource() == p.Source })

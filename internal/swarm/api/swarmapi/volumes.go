@@ -105,6 +105,7 @@ func cancelVolumeMove(c volumeCall) (any, error) {
 func useVolume(c volumeCall) (any, error) {
 	resp, err := c.leader.Use(c.Context(), &skepv1.UseVolumeRequest{
 		Volume: c.volume, Node: c.URL.Query().Get("node"), Reserve: dockerapi.Bool(c.Request, "reserve"),
+		Stack: c.URL.Query().Get("stack"),
 	})
 	return volumestatus.UseResponse{Verified: resp.GetVerified()}, err
 }

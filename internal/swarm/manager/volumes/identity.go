@@ -40,6 +40,17 @@ func Reserve(tx *store.Tx, name string, n *swarmv1.Node) error {
 	return Put(tx, r)
 }
 
+// SetStack gives data without an owner to the stack that is about to mount it. The stack's other new data then joins it,
+// whichever service starts first.
+func SetStack(tx *store.Tx, name, stack string) error {
+	r := Get(tx.View, name)
+	if r == nil || r.Owner != "" || stack == "" {
+		return nil
+	}
+	r.Stack = stack
+	return Put(tx, r)
+}
+
 // MayGetHome reports whether a deploy may choose the home in a record, which may be nil. That includes a home that an
 // earlier deploy has reserved, if no task was ever assigned to it.
 func MayGetHome(r *localvolume.Record) bool {

@@ -15,8 +15,8 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// A pin is the constraint by which skep deploy 0.3.0 keeps a service with its paths. The label marks such a service.
-const pinLabel, pinPrefix = "skep-deploy.pinned", "node.hostname=="
+// A pin is the constraint by which skep deploy 0.3.0 keeps a service with its paths.
+const pinPrefix = "node.hostname=="
 
 // Unpin returns the spec of Unpinned, and stores its records.
 func Unpin(tx *store.Tx, settings localvolume.Settings, spec *swarmv1.ServiceSpec) (_ *swarmv1.ServiceSpec, err error) {
@@ -32,7 +32,7 @@ func Unpin(tx *store.Tx, settings localvolume.Settings, spec *swarmv1.ServiceSpe
 func Unpinned(
 	v *store.View, settings localvolume.Settings, spec *swarmv1.ServiceSpec,
 ) (_ *swarmv1.ServiceSpec, records []*localvolume.Record) {
-	if spec.GetAnnotations().GetLabels()[pinLabel] == "" || !MayUnpin(v) {
+	if spec.GetAnnotations().GetLabels()[skeplabel.PinnedLabel] == "" || !MayUnpin(v) {
 		return spec, nil
 	}
 	s := &swarmv1.Service{Spec: proto.CloneOf(spec)}
@@ -94,7 +94,7 @@ func takePin(v *store.View, s *swarmv1.Service) (hostname string, paths []string
 		}
 	}
 	labels, placement := s.GetSpec().GetAnnotations().GetLabels(), s.GetSpec().GetTask().GetPlacement()
-	delete(labels, pinLabel)
+	delete(labels, skeplabel.PinnedLabel)
 	delete(labels, skeplabel.LinkedLabel) // it repeats the pin
 	for _, path := range paths {
 		skeplabel.DataPaths.Add(labels, path)

@@ -6,7 +6,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
-// LinkedLabel is the label of a service in which skep deploy stores a Linked, as JSON. It is outside the prefix
+// LinkedLabel is the label of a service in which skep deploy 0.3.0 stores a Linked, as JSON. It is outside the prefix
 // "skep.", so that managers of earlier releases accept it.
 const LinkedLabel = "skep-deploy.volumes"
 

@@ -39,6 +39,9 @@ func (l PathList) Add(labels map[string]string, path string) {
 	labels[string(l)] = string(text)
 }
 
+// PinnedLabel marks a service that skep deploy 0.3.0 has tied to the node of its paths, with a constraint.
+const PinnedLabel = "skep-deploy.pinned"
+
 // The values of Data.
 const (
 	DataTogether = "together"

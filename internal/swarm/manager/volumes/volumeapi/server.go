@@ -117,7 +117,9 @@ func (s *Server) Use(ctx context.Context, req *skepv1.UseVolumeRequest) (*skepv1
 		}
 	}
 	if req.GetReserve() {
-		err := s.store.Update(ctx, func(tx *store.Tx) error { return volumes.Reserve(tx, req.GetVolume(), n) })
+		err := s.store.Update(ctx, func(tx *store.Tx) error {
+			return cmp.Or(volumes.Reserve(tx, req.GetVolume(), n), volumes.SetStack(tx, req.GetVolume(), req.GetStack()))
+		})
 		return &skepv1.UseVolumeResponse{}, toStatus(err)
 	}
 	for _, name := range names {
@@ -127,7 +129,7 @@ func (s *Server) Use(ctx context.Context, req *skepv1.UseVolumeRequest) (*skepv1
 	}
 	err = s.store.Update(ctx, func(tx *store.Tx) (err error) {
 		for _, name := range names {
-			err = cmp.Or(err, volumes.Use(tx, name, n.GetId(), found[name], time.Now()))
+			err = cmp.Or(err, volumes.Use(tx, name, n.GetId(), found[name], time.Now()), volumes.SetStack(tx, name, req.GetStack()))
 		}
 		return err
 	})
