@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -213,5 +214,8 @@ func printFailovers(out io.Writer, used ...volumestatus.Standby) {
 	for _, s := range used {
 		fmt.Fprintln(out, words.Printable(fmt.Sprintf("%s is now the home of %s, with the data of %s.",
 			s.Node, strings.Join(s.Volumes, ", "), s.TimeText())))
+		if slices.ContainsFunc(s.Volumes, localvolume.IsDirectory) {
+			fmt.Fprintln(out, "If that node had an older copy at one of these paths, it is now beside it, as PATH.older-TIME.")
+		}
 	}
 }

@@ -66,7 +66,7 @@ exclude NODE.`,
 	})
 	flags := cmd.Flags()
 	flags.BoolVarP(&move.detach, "detach", "d", false, "start the move and exit")
-	flags.BoolVar(&move.replace, "replace", false, "delete the data of a volume of this name on NODE, if it has any")
+	flags.BoolVar(&move.replace, "replace", false, "delete what NODE has in the volumes that move, and rename what it has at their paths")
 	flags.BoolVar(&cancel, "cancel", false, "undo the move of VOLUME that is in progress; takes no NODE")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "detach")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "replace")

@@ -26,6 +26,9 @@ func (p *Project) readSettings() (err error) {
 	p.StackLabels = map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		label := map[string]string{"skep." + name: fmt.Sprint(settings[name])}
+		if settings[name] == nil {
+			label["skep."+name] = ""
+		}
 		problem := skeplabel.Check(skeplabel.OnService, nil, label)
 		if !slices.Contains(settingNames(), name) {
 			problem = errors.New("there is no such key; the nearest is " + words.Nearest(name, settingNames()))

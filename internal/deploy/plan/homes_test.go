@@ -14,12 +14,12 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/api/homeplan"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
-	"github.com/skep/skep/internal/swarm/manager/volumes/homeplan"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -168,4 +168,11 @@ func TestHomes_tellsADeployerNothingOfNodesAndOtherStacks(t *testing.T) {
 	if got := fmt.Sprint(m.Homes); !strings.Contains(got, "shop_own") || regexp.MustCompile("keys|blog|n2|n3").MatchString(got) {
 		t.Errorf("got %s", got)
 	}
+}
+
+func TestNew_warnsOfAPathThatAFailoverWouldLack(t *testing.T) {
+	file := web("volumes: ['/srv/a:/a', '/certs:/c:ro'], deploy: {labels: {skep.standby: 1m}}")
+	m := newMachines(t, nil).withData("n3/certs")
+	m.want(file, "/srv/a is new, and starts empty on n3", "WARNING no standby copies /certs")
+	m.withData("n2/certs").want(file, "!WARNING")
 }

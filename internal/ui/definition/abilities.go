@@ -87,6 +87,9 @@ var choices = map[string]string{
 	skeplabel.SharedData + "=true":  "All replicas run on the node with their data.",
 	skeplabel.SharedData + "=false": "Replicas on different nodes have different data.",
 
+	skeplabel.Data + "=together": "Its data has one home with the other data of its stack.",
+	skeplabel.Data + "=spread":   "Its data is placed and moved without regard to the other data of its stack.",
+
 	skeplabel.Compose + "=true":  "Anonymous volumes keep their data, and a slow first start is not stopped.",
 	skeplabel.Compose + "=false": "Anonymous volumes and health checks work as in Docker's swarm mode.",
 

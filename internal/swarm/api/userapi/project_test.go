@@ -51,6 +51,7 @@ func TestProjectMounts_cannotBeWidened(t *testing.T) {
 		{`\"Dir\"`, `\"Home\":\"/etc\",\"Dir\"`, "skep-deploy.paths"},
 		{`{\"uploads\"`, `{\"shop/uploads\"`, "skep-deploy.paths"},
 		{`[\"`, `[\"/opt\",\"`, "skep-deploy.data-paths"},
+		{`"skep-deploy.paths"`, `"skep-deploy.pinned":"true","skep-deploy.paths"`, "skep-deploy.pinned"},
 	} {
 		m.refused(grantedDeployer(), m.update("services", "shop_web"), strings.ReplaceAll(spec, c[0], c[1]), 403, c[2])
 	}

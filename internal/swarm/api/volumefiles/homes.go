@@ -9,9 +9,9 @@ import (
 
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/api/homeplan"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
-	"github.com/skep/skep/internal/swarm/manager/volumes/homeplan"
 )
 
 // planHomes answers a volumestatus.HomesRequest.

@@ -146,6 +146,8 @@ func (cs *clusterState) fitsAnywhere(view *store.View, g *group) bool {
 func restrictionReason(r *localvolume.Record, where, node string) extension.Wait {
 	format := "%s, which %s lacks; create it there, or choose a copy: skep volume use %[1]s NODE"
 	switch isDirectory := localvolume.IsDirectory(r.Name); {
+	case r.PerNode && isDirectory:
+		format = "%s, a path of the machine that %s lacks; provide it on %s"
 	case r.State == localvolume.Shared && isDirectory:
 		format = "%s, a file or network file system that %s lacks; mount it there, or choose a local directory: " +
 			"skep volume use %[1]s %[3]s"

@@ -33,14 +33,8 @@ func Bundles(
 	v *store.View, planned []*swarmv1.Service, fixed map[string]string, allows func(string, *swarmv1.Node) bool,
 ) (all []*Bundle) {
 	graph, seen := newMountGraph(v, planned), map[string]bool{}
-	// A deploy records the homes of paths before it gives them to its services.
-	for resource := range v.Resources.ByKind(localvolume.DirectoryKind) {
-		if r := localvolume.Decode(resource); r.Owner == "" && r.Node.ID != "" && graph.records[r.Name] == nil {
-			all = append(all, &Bundle{Stack: r.Stack, Home: nextHome(r)})
-		}
-	}
 	if len(graph.records) == 0 {
-		return all
+		return withUnmountedPaths(v, nil)
 	}
 	nodes := slices.SortedStableFunc(v.Nodes.All(), func(a, b *swarmv1.Node) int {
 		return cmp.Compare(a.GetDescription().GetHostname(), b.GetDescription().GetHostname())
@@ -70,6 +64,20 @@ func Bundles(
 			b.Stack = cmp.Or(b.Stack, localvolume.HomeStack(u.Service, u.Mount))
 		}
 		all = append(all, b)
+	}
+	return withUnmountedPaths(v, all)
+}
+
+// withUnmountedPaths adds the home of a stack that so far has it only in the record of a path. A deploy records its
+// paths before it gives them to services. Such a record may also be left from an earlier deploy, so mounted data
+// overrules it.
+func withUnmountedPaths(v *store.View, all []*Bundle) []*Bundle {
+	for resource := range v.Resources.ByKind(localvolume.DirectoryKind) {
+		r := localvolume.Decode(resource)
+		hasHome := slices.ContainsFunc(all, func(b *Bundle) bool { return b.Stack == r.Stack && b.Home != "" })
+		if r.Owner == "" && r.Node.ID != "" && !hasHome {
+			all = slices.Insert(all, 0, &Bundle{Stack: r.Stack, Home: nextHome(r)})
+		}
 	}
 	return all
 }
@@ -115,8 +123,8 @@ func newMountGraph(v *store.View, planned []*swarmv1.Service) mountGraph {
 		mounts := localvolume.MountsOfSlot(s, localvolume.FirstSlot(s))
 		for _, m := range mounts {
 			g.users[m.Name] = append(g.users[m.Name], User{Service: s, Mount: m})
-			if m.NeedsHome && g.records[m.Name] == nil {
-				g.records[m.Name] = cmp.Or(Get(v, m.Name), &localvolume.Record{})
+			if (m.NeedsHome || m.IsMachinePath) && g.records[m.Name] == nil {
+				g.records[m.Name] = cmp.Or(Get(v, m.Name), &localvolume.Record{PerNode: m.IsMachinePath})
 			}
 			for _, other := range mounts {
 				g.neighbors[m.Name] = append(g.neighbors[m.Name], other.Name)

@@ -126,8 +126,8 @@ func (g *Group) checkReceiver(n *swarmv1.Node) error {
 	if err := checkEnd(n, target); err != nil {
 		return err
 	}
-	if n.GetSpec().GetAvailability() != swarmv1.NodeSpec_ACTIVE {
-		return unmet("node %s takes no tasks; run docker node update --availability active %[1]s first", target)
+	if err := checkActive(n); err != nil {
+		return err
 	}
 	for _, r := range g.Records {
 		if r.Target != "" && !keepsAnonymous(n) {
@@ -209,7 +209,8 @@ func (g *Group) Targets(automatic bool, reserved map[string]*nodeset.Allocation,
 		case err != nil:
 			example = cmp.Or(example, " ("+err.Error()+")")
 		case !moving.KeepsCopiesOn(id):
-			example = " without replacing other data (see skep volume ls, and --replace)"
+			example = fmt.Sprintf(" without replacing other data (see skep volume ls; to delete it: skep volume move --replace %s %s)",
+				g.Records[0].Name, localvolume.NodeOf(n))
 		default:
 			size := len(moving.Records)
 			bySize[size], most = append(bySize[size], id), max(most, size)
@@ -233,6 +234,13 @@ func (g *Group) KeepsCopiesOn(nodeID string) bool {
 func MeetsConstraints(spec *swarmv1.TaskSpec, n *swarmv1.Node) bool {
 	set, _ := constraint.OfTask(spec) // invalid constraints match no node
 	return set.Match(n)
+}
+
+func checkActive(n *swarmv1.Node) error {
+	if n.GetSpec().GetAvailability() != swarmv1.NodeSpec_ACTIVE {
+		return unmet("node %s takes no tasks; run docker node update --availability active %[1]s first", localvolume.NodeOf(n))
+	}
+	return nil
 }
 
 // checkEnd returns an error if n cannot be the source or the target of a move.

@@ -150,7 +150,7 @@ func CheckFailover(v *store.View, volume string) (*localvolume.Standby, error) {
 			return nil, err
 		}
 	}
-	if err := cmp.Or(g.checkConstraints(n), g.checkMounts(n), g.checkRoom(n, nil)); err != nil {
+	if err := cmp.Or(checkActive(n), g.checkConstraints(n), g.checkMounts(n), g.checkRoom(n, nil)); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -163,6 +163,9 @@ func FailOver(tx *store.Tx, s *localvolume.Standby, found map[string]localvolume
 		if err := cmp.Or(moveReservations(tx, r, s.Node, false), Use(tx, name, s.Node.ID, found[name], now)); err != nil {
 			return err
 		}
+		if err := keepMovedCopies(tx, r, s.Time); err != nil {
+			return err
+		}
 	}
 	for _, stored := range Standbys(tx.View) {
 		if stored.ID == s.ID {
@@ -170,4 +173,16 @@ func FailOver(tx *store.Tx, s *localvolume.Standby, found map[string]localvolume
 		}
 	}
 	return nil
+}
+
+// keepMovedCopies lets later moves replace the copies that moves have left before the standby's round. All their data
+// went into the standby, so the failover has not given them up. before is the record without the failover.
+func keepMovedCopies(tx *store.Tx, before *localvolume.Record, round time.Time) error {
+	r := Get(tx.View, before.Name)
+	for _, old := range before.Copies {
+		if c := r.CopyOn(old.Node.ID); c != nil && old.Origin == localvolume.Moved && old.Since.Before(round) {
+			c.Origin = localvolume.Moved
+		}
+	}
+	return Put(tx, r)
 }

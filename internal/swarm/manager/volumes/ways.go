@@ -120,9 +120,12 @@ func (a *advice) offerFailovers() {
 		if s.Unconfirmed {
 			text += " (only if that new node has the disk of the former one)"
 		}
+		if stored.ImageError != "" { // a user may have mended that since, and only the failover asks the node again
+			text += " (first mend what its last round has found: " + stored.ImageError + ")"
+		}
 		switch lacking := NamesOf(recordsExcept(a.records, s.Volumes)); {
 		case err != nil:
-			a.offer(volumestatus.Repair, fmt.Sprintf("make the copy of %s usable (%v)", s.TimeText(), err))
+			a.offer(volumestatus.Repair, fmt.Sprintf("make the copy of %s usable for a failover (%v)", s.TimeText(), err))
 		case len(lacking) > 0:
 			a.offer(volumestatus.Failover, text+" (this copy lacks "+words.List(lacking)+")", r.Name)
 		default:

@@ -125,8 +125,9 @@ var table = []Label{
 		"all replicas run at [the home of their data](../applications/volumes.md#the-five-rules), not only the first. " +
 			"With `start-first`, [an old and a new task write to it together](../applications/updates.md#services-with-data)",
 		checkBy(oneOf("true", "false"), nil)},
-	{Data, OnService, "`together` (default), `spread`",
-		"whether the service's data has [one home with the other data of its stack](../applications/volumes.md)",
+	{Data, OnService, "`together`, `spread`",
+		"whether the service's data has [one home with the other data of its stack](../applications/volumes.md#one-home-for-a-stack), " +
+			"which is the default",
 		checkBy(oneOf(DataTogether, DataSpread), nil)},
 	{Compose, OnService, "`true`, `false`",
 		"as with Compose, anonymous volumes keep their data, and a task is not stopped for failed health checks " +

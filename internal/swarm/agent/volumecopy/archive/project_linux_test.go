@@ -110,7 +110,7 @@ func TestMerge_keepsAttributesAndUnchangedFiles(t *testing.T) {
 }
 
 func TestMerge_keepsOwnersAndModesOnlyInData(t *testing.T) {
-	for root, want := range map[string][2]uint32{"-./ ": {2000, 0o600}, "": {7, 0o750}} {
+	for want, root := range map[[2]uint32]string{{2000, 0o600}: "-./ ", {7, 0o750}: ""} {
 		enterVolume(t, "a=1")
 		must(t, errors.Join(os.Chown("a", 2000, 2000), os.Chmod("a", 0o600)))
 		wantMerge(t, root+"a=2", "a=2", "")

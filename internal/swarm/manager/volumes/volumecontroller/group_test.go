@@ -179,7 +179,7 @@ func TestStandby_ofAStackHasTheDataOfItsLabeledServices(t *testing.T) {
 		s.setUp("n2", false)
 		s.setAvailability("n3", swarmv1.NodeSpec_DRAIN)
 		s.wantWaiting("db")
-		s.wantRefusal(s.failOver(), "node n3 cannot run service")
+		s.wantRefusal(s.failOver(), "node n3 takes no tasks")
 		s.setAvailability("n3", swarmv1.NodeSpec_ACTIVE)
 		if err := s.failOver(); err != nil {
 			s.Fatal(err)

@@ -153,11 +153,11 @@ func (m *mover) checkTargetData(ctx context.Context) error {
 		}
 		if !expendable && localvolume.IsDirectory(r.Name) {
 			return onTarget("node %s has other files at %s; move them away, or use skep volume move --replace, "+
-				"which renames them to %[2]s.older-TIME", m.move.To, r.Name)
+				"which renames them to %[2]s.older-TIME, but DELETES what that node has in the volumes that move along", m.move.To, r.Name)
 		}
 		if !expendable {
 			return onTarget("node %s has other data in a volume %s; remove that with docker volume rm %[1]s/%[2]s, "+
-				"or use skep volume move --replace", m.move.To, r.Name)
+				"or use skep volume move --replace, which deletes what that node has in all volumes of the move", m.move.To, r.Name)
 		}
 	}
 	return nil

@@ -18,6 +18,10 @@ func TestMachinePath_keepsAServiceOnTheNodesThatHaveIt(t *testing.T) {
 		listed := labeled(string(skeplabel.MachinePaths), `["`+directory+`"]`)
 		s.deploy("player", mounting(directory+":ro"), listed, replicas(2))
 		s.wantRunning("player", "n3", "n3")
+		s.deploy("db", mounting("data"), waiting(), listingPaths(), replicas(0))
+		s.deploy("index", mounting("index", directory+":ro"), listed, listingPaths(), replicas(0))
+		s.deploy("db", mounting("data"), waiting(), listingPaths())
+		s.wantRunning("db", "n3") // the only node that suits all of the stack
 		s.setUp("n3", false)
 		s.wantWaiting("player", directory)
 		s.fill("n2", directory, "films")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
@@ -216,5 +217,27 @@ func TestMove_stopsTheWriterOnlyWhenTheTargetIsPrepared(t *testing.T) {
 		if s.wantRunning("db", "n3"); s.content("n3", "data") != "last rows" {
 			s.Errorf("the target has %q", s.content("n3", "data"))
 		}
+	})
+}
+
+func TestFailOver_leavesADrainPossibleAndNamesADrainedStandby(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1", withStandby())
+		s.wantStandbys(0, "n2 rows")
+		if err := s.startMove(volumes.MoveRequest{Volume: "data", To: "n3"}); err != nil {
+			s.Fatal(err)
+		}
+		s.wantRunning("db", "n3")
+		s.wantStandbys(time.Minute, "n2 rows")
+		s.setAvailability("n2", swarmv1.NodeSpec_DRAIN)
+		s.setUp("n3", false)
+		s.wantWaiting("db", "usable for a failover", "--availability active n2")
+		s.setAvailability("n2", swarmv1.NodeSpec_ACTIVE)
+		if err := s.failOver(); err != nil {
+			s.Fatal(err)
+		}
+		s.wantRunning("db", "n2")
+		s.setAvailability("n2", swarmv1.NodeSpec_DRAIN)
+		s.wantRunning("db", "n1")
 	})
 }

@@ -52,15 +52,20 @@ func (p *planner) addMachinePath(s *swarmv1.Service, source string) {
 		having = p.nodesWhere(source, exists, s)
 	}
 	missing := p.nodesWhere(source, isMissing, s)
+	lacking := slices.DeleteFunc(p.nodesWhere(source, hasAnswered, s), func(n localvolume.Node) bool { return slices.Contains(having, n) })
 	isFirstStart := len(p.nodesThatRan(source, s)) == 0
 	switch {
 	case isFirstStart && len(missing) > 0 && (tasks.IsGlobal(s) || len(having) == 0):
 		p.createPath(s, source, missing...)
 		p.warn("%s does not exist on %s; as with Compose, an empty directory is created", source, nodeList(missing))
 	case tasks.IsGlobal(s), createsPath(s, source):
-	case len(having) < len(p.nodesWhere(source, hasAnswered, s)):
+	case len(lacking) > 0:
+		p.lacking[source] = append(p.lacking[source], lacking...)
 		p.listPath(s, source, skeplabel.MachinePaths)
 		p.note("service %s runs only where %s is: on %s", nameOf(s), source, cmp.Or(nodeList(having), "no node now"))
+		if len(having) < 2 && skeplabel.StandbyOf(s.GetSpec().GetAnnotations()) > 0 {
+			p.warn("no standby copies %s, so service %s cannot fail over; provide that path on the other nodes", source, nameOf(s))
+		}
 	}
 }
 

@@ -36,8 +36,12 @@ func (p *planner) chooseHomes() {
 	}
 }
 
-// isPreferred reports whether a node can take new data. If a user has prepared a directory, it must have that too.
+// isPreferred reports whether a node can take new data, or has a path of the machines that is mounted with it.
+// If a user has prepared a directory, it must have that too.
 func (p *planner) isPreferred(name string, n *swarmv1.Node) bool {
+	if slices.Contains(p.lacking[name], localvolume.NodeOf(n)) {
+		return false
+	}
 	hasOlderCopy := volumes.Get(p.View, name).CopyOn(n.GetId()) != nil
 	isPrepared := localvolume.IsDirectory(name) && len(p.nodesWhere(name, exists)) > 0
 	return !hasOlderCopy && p.lackForUpload(name, n) == "" && (!isPrepared || p.answerOf(n.GetId(), name).Exists)

@@ -50,13 +50,16 @@ type planner struct {
 	users  map[string][]*volumes.User
 	// projectNodes has an entry for each path that is data. Its value is Bind.Node.
 	projectNodes map[string]string
-	data         []*dataItem
+	// lacking has the nodes that lack a path of skeplabel.MachinePaths, by that path.
+	lacking map[string][]localvolume.Node
+	data    []*dataItem
 }
 
 // Plan returns the homes of a stack's data.
 func Plan(in Input) volumestatus.Homes {
 	p := &planner{Input: in, users: volumes.Users(in.View), projectNodes: map[string]string{}}
 	p.result.Data, p.result.Paths = map[string]volumestatus.Home{}, map[string][]volumestatus.PathSetting{}
+	p.lacking = map[string][]localvolume.Node{}
 	p.sortPaths()
 	p.collectData()
 	for _, d := range p.data {
