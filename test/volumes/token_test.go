@@ -71,7 +71,7 @@ func TestToken_tellsTheDataFromItsName(t *testing.T) {
 		must(t, errors.Join(os.Rename(disk+"/db", disk+"/old"), os.Mkdir(disk+"/db", 0o755)))
 		s.update(t, "files", "--force")
 		eventually(t, func() error {
-			return contains(s.docker(t, "service", "ps", "--no-trunc", "files"), "skep volume give-up "+dir)
+			return contains(s.docker(t, "service", "ps", "--no-trunc", "files"), "refusing to mount the volume "+dir, "see skep volume ls")
 		})
 	})
 	step(t, "a volume that is removed and made again at once", func(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -175,4 +176,21 @@ func TestNew_warnsOfAPathThatAFailoverWouldLack(t *testing.T) {
 	m := newMachines(t, nil).withData("n3/certs")
 	m.want(file, "/srv/a is new, and starts empty on n3", "WARNING no standby copies /certs")
 	m.withData("n2/certs").want(file, "!WARNING")
+}
+
+func TestNew_doesNotGuessAmongTheDirectoriesOfARemovedStack(t *testing.T) {
+	m := newMachines(t, nil)
+	m.record("/opt/shop/data", "n1", "shop_a")
+	m.record("/srv/shop/data", "n1", "shop_a")
+	m.want(mounting("./data:/d"), "refused", "has been /opt/shop/data and /srv/shop/data")
+	m.onNode("n1").want(mounting("./data:/d"), "has /srv/shop/data:/d", "!WARNING")
+}
+
+func TestNewRollback_refusesAMountThatAMoveHasLeftBehind(t *testing.T) {
+	m := newMachines(t, nil).onNode("n1").want(mounting("./themes:/t:ro ./data:/d")).apply("n1")
+	release := &history.Release{Number: 1, Services: []history.Service{{Spec: m.Services[0].Spec}}}
+	m.want(mounting("./data:/d")).apply("n3").wantRollback(release, "refused", "skep volume move /srv/shop/themes n3")
+	m.record("/srv/shop/themes", "n3", "")
+	m.Networks = newWorld(t).deploy(web("")).Networks
+	m.wantRollback(release, "update service shop_a")
 }

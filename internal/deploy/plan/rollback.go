@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -62,7 +63,29 @@ func (p *planner) restore(service *draft, versions map[string]uint64) {
 	}
 	p.skipJobs(service.Spec)
 	p.listData(service)
+	p.checkLeftBehind(service)
 	p.warnOfLeftData(service)
+}
+
+// checkLeftBehind refuses to bring back a mount if the service's other data has moved away from it since.
+func (p *planner) checkLeftBehind(service *draft) {
+	var home string
+	var returning []Volume
+	for _, m := range p.mountsOf(service) {
+		switch v := p.have.Volumes[m.Name]; {
+		case !m.NeedsHome || !service.waits() || v.State != localvolume.Placed || len(v.Nodes) == 0:
+		case slices.ContainsFunc(service.oldMounts(), hasSource(m.Name)):
+			home = v.Nodes[0]
+		default:
+			returning = append(returning, v)
+		}
+	}
+	for _, v := range returning {
+		if home != "" && v.Nodes[0] != home {
+			p.refuse("service %s would need %s, which has stayed on %s; deploy the earlier files, or, while that node is up, "+
+				"run skep volume move %[2]s %[4]s", service.Spec.Name, v.Name, v.Nodes[0], home)
+		}
+	}
 }
 
 // referencesOf returns the secrets and configs of a spec.

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/deploy/projectpath"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -22,6 +23,7 @@ func (t *translator) recall() {
 	t.recallServices()
 	deployed := projectpath.Layout{Places: maps.Clone(t.before.Places)}
 	for _, m := range t.paths {
+		var left []string
 		for _, v := range t.target.Data {
 			_, isDeployed := t.target.Deployed[v.Owner]
 			isUnused := v.Owner == t.scoped(m.service.Name) && v.Current != nil && (!isDeployed || len(v.Services) == 0)
@@ -33,15 +35,32 @@ func (t *translator) recall() {
 					Source: v.Name, Written: v.Owner != "" || t.isWritten(m.key), Supplied: claimed.Supplied, Seed: claimed.Seed,
 				}))
 			case isUnused && !isDeployed && !m.ReadOnly && t.isBestMatch(m, v.Name):
-				t.before.Add(m.key, projectpath.Place{Source: v.Name, Node: v.Current.Node.Hostname, Written: true})
+				left = append(left, v.Name)
 			case isUnused && t.before.Places[m.key].IsVolume() && !m.ReadOnly && t.isBestMatch(m, v.Name):
 				t.warn("%s stays the volume %s, and not %s on %s; to use that directory, mount it by its absolute path",
 					m.key, t.before.Places[m.key].Source, v.Name, v.Current.Node)
 			}
 		}
+		if len(left) > 0 && deployed.Places[m.key].Source == "" {
+			t.recallDirectory(m, left)
+		}
 	}
 	t.followProject()
 	t.forgetGivenUp()
+}
+
+// recallDirectory gives a path the directory that a removed service has left. There are several if the project was
+// copied to another folder. Only a user knows which is current, and says so by deploying from its folder.
+func (t *translator) recallDirectory(m *pathMount, left []string) {
+	source := left[0]
+	if here := t.target.Here.Place(t.stack.Name, m.key).Source; slices.Contains(left, here) {
+		source = here
+	} else if len(left) > 1 {
+		m.service.refuse(m.key.String()+" has been "+words.List(left)+"; deploy from the folder with the current data, "+
+			"or run skep volume give-up for the outdated path, which deletes no file", "volumes")
+	}
+	delete(t.before.Places, m.key) // a deployer can have made a volume for the path
+	t.before.Add(m.key, projectpath.Place{Source: source, Node: t.recordOf(source).Current.Node.Hostname, Written: true})
 }
 
 // recallServices finds the places that the deployed services have. Those with directories come first, because only an

@@ -33,6 +33,9 @@ func WaysOut(v *store.View, suits func(*swarmv1.Node) bool, records ...*localvol
 		a.offer(volumestatus.UseCopy, "choose a copy", r.Name+" NODE")
 	case r.State == localvolume.Missing:
 		a.offer(volumestatus.Repair, "mount its disk")
+		if localvolume.IsDirectory(r.Name) && r.Stack != "" {
+			a.offer(volumestatus.Repair, "deploy the stack from its new folder, if you have moved that")
+		}
 		a.offer(volumestatus.UseCopy, "name the node that has the current data", r.Name+" NODE")
 	case r.State == localvolume.Placed:
 		a.offerMove(Users(v), suits)
@@ -55,7 +58,7 @@ func WaysOut(v *store.View, suits func(*swarmv1.Node) bool, records ...*localvol
 type advice struct {
 	view    *store.View
 	records []*localvolume.Record
-	// ofStack has all records with a home of the stack that the first record belongs to.
+	// ofStack has all data in use with a home of the stack that the first record belongs to.
 	ofStack []*localvolume.Record
 	ways    volumestatus.Ways
 }
@@ -65,6 +68,14 @@ func newAdvice(v *store.View, records []*localvolume.Record) *advice {
 	if stack := records[0].Stack; stack != "" {
 		isOther := func(r *localvolume.Record) bool { return r.Stack != stack || r.Node.ID == "" }
 		a.ofStack = slices.DeleteFunc(slices.Collect(All(v)), isOther)
+		// What removed services and earlier deploys have left keeps no task waiting, and has no standby.
+		users := Users(v)
+		isUnused := func(r *localvolume.Record) bool { return len(users[r.Name]) == 0 }
+		if used := slices.DeleteFunc(slices.Clone(records), isUnused); len(used) > 0 {
+			a.records, a.ofStack = used, slices.DeleteFunc(a.ofStack, isUnused)
+		} else {
+			a.ofStack = nil
+		}
 	}
 	return a
 }

@@ -67,9 +67,8 @@ func (e *Executor) checkHomes(ctx context.Context, t *swarmv1.Task) error {
 		case err != nil:
 			return extension.VolumeRefusedError(name, err.Error())
 		case !data.Exists, token != "" && data.Token != token:
-			return extension.VolumeRefusedError(name, fmt.Sprintf("it had data on this node and is gone or was replaced; "+
-				"mount its disk, or restore it and run skep volume use %s %s, or start with an empty one: "+
-				"skep volume give-up %[1]s", name, t.GetNodeId()))
+			return extension.VolumeRefusedError(name, "it had data on this node and is gone or was replaced; "+
+				"mount its disk, or see skep volume ls for the other ways out")
 		}
 		if err := e.checkDevice(ctx, name, m.GetVolumeOptions().GetDriverConfig().GetOptions()["device"]); err != nil {
 			return err

@@ -44,7 +44,7 @@ func TestPrepare_failsIfAVolumeWithDataIsGone(t *testing.T) {
 	e, db := run(t, engine), taskWithVolume(nil)
 	extension.SetNotes(db, extension.TaskNotes{ExistingVolumes: "data"})
 	err := e.Prepare(t.Context(), db, nil)
-	if err == nil || !strings.Contains(err.Error(), "skep volume give-up data") {
+	if err == nil || !strings.Contains(err.Error(), "is gone or was replaced") {
 		t.Fatalf("got the error %v", err)
 	}
 	if extension.CauseOf(&swarmv1.TaskStatus{Err: err.Error()}).GetKind() != swarmv1.Cause_MOUNT_FAILED || engine.mountedVolume(t) != "" {
@@ -65,7 +65,7 @@ func TestStart_failsIfAVolumeIsGoneSinceThePreparation(t *testing.T) {
 		t.Fatalf("with an engine on another machine, the name must do: %v", err)
 	}
 	engine.RemoveVolume("data")
-	if _, err := e.Start(t.Context(), db); err == nil || !strings.Contains(err.Error(), "skep volume use data") {
+	if _, err := e.Start(t.Context(), db); err == nil || !strings.Contains(err.Error(), "see skep volume ls") {
 		t.Errorf("got the error %v", err)
 	}
 }

@@ -65,3 +65,14 @@ func TestDirectory_thatWasMovedKeepsOnlyItsNewRecord(t *testing.T) {
 		}
 	})
 }
+
+func TestWaysOut_ignoreWhatARemovedServiceHasLeft(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.database("n1", withStandby(), listingPaths())
+		s.deploy("former", mounting("cache"), waiting(), listingPaths())
+		s.wantRunning("former", "n1")
+		s.remove("former")
+		s.setUp("n1", false)
+		s.wantWaiting("db", "skep volume failover --stack shop", "skep volume give-up data")
+	})
+}
