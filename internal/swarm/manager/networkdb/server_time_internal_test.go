@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -51,12 +52,14 @@ func TestFollow_batchesChanges(t *testing.T) {
 		f.next()
 		time.Sleep(heartbeatInterval / 2)
 		began := time.Now()
-		go func() {
+		var writer sync.WaitGroup
+		defer writer.Wait()
+		writer.Go(func() {
 			for i := range 1000 {
 				m.write(task(fmt.Sprint(i), "n1", running, "red"))
 				time.Sleep(time.Millisecond)
 			}
-		}()
+		})
 		messages := 0
 		for ; stateOf(f.replica, "red", "999") == ""; messages++ {
 			f.next()
