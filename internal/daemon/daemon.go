@@ -225,7 +225,7 @@ func assemble(
 	}
 	d.volumes, err = volumecopy.NewServer(volumecopy.Config{
 		Address: cfg.Engine, Dial: credentials.Dial, Writable: cfg.EngineAPI == engineproxy.Full,
-		Freezer: containers, PullImage: d.executor.PullImage, Logger: cfg.Logger,
+		Freezer: containers, RunDir: cfg.RunDir, PullImage: d.executor.PullImage, Logger: cfg.Logger,
 	})
 	if err != nil {
 		return nil, err

@@ -66,7 +66,7 @@ func (l volumeLister) List(
 			return !localvolume.IsDirectory(name) && !l.user.SeesVolume(name, labels[name])
 		}
 		if v.Standby != nil && slices.ContainsFunc(v.Standby.Volumes, isHidden) {
-			v.Standby.Volumes, v.Standby.Problem, v.Ways = nil, "", nil
+			v.Standby.Volumes, v.Standby.Problem, v.Standby.NoSnapshot, v.Ways = nil, "", "", nil
 		}
 		encoded, err := json.Marshal(v)
 		if err != nil {

@@ -99,22 +99,55 @@ func (n Node) Import(ctx context.Context, files Files, parts []Part) (older map[
 
 // RenewStandby is localvolume.Standbys.RenewStandby for two nodes.
 func RenewStandby(ctx context.Context, s *localvolume.Standby, from, to Node) (cost localvolume.RoundCost, err error) {
-	r := &relay{
-		volume: strings.Join(s.Volumes(), ", "), from: from, to: to, patience: copyTimeout,
-		progress: func(copied int64) { cost.Sent = copied },
-	}
-	var base string
+	r := &relay{volume: strings.Join(s.Volumes(), ", "), from: from, to: to, patience: copyTimeout}
 	query := tokensQuery(s.Tokens)
-	if err := to.call(ctx, newRequest(http.MethodPost, s.ID, opStandbyBase, query), &base); err != nil {
-		return cost, r.targetError(explainUnsupported(err))
+	indexes, err := r.agreeOnBase(ctx, s.ID, query)
+	if err != nil {
+		return cost, err
 	}
-	query.Set("base", PlainText(base))
+	r.progress = func(copied int64) { cost.Sent = indexes + copied }
 	query.Set("time", s.Time.Format(time.RFC3339Nano))
+	query.Set("interval", s.Interval.String())
 	err = r.run(ctx, newRequest(http.MethodPost, s.ID, opRound, query), newRequest(http.MethodPost, s.ID, opStandbyStore, query))
-	if err == nil {
-		cost.Frozen, _ = time.ParseDuration(r.export.Trailer.Get(frozenTrailer)) // it is only shown
+	if err == nil { // these are only shown
+		cost.Frozen, _ = time.ParseDuration(r.export.Trailer.Get(frozenTrailer))
+		cost.Repaired, _ = time.Parse(time.RFC3339Nano, r.answer)
+		cost.NoSnapshot = PlainText(r.export.Trailer.Get(noSnapshotTrailer))
 	}
 	return cost, err
+}
+
+// agreeOnBase sets the parameter base of a round. If the home has no index of the standby, it gets one from there.
+// agreeOnBase returns the bytes that this has sent. Between nodes that cannot do so, the round sends all data.
+func (r *relay) agreeOnBase(ctx context.Context, id string, query url.Values) (sent int64, err error) {
+	var base string
+	if err := r.to.call(ctx, newRequest(http.MethodPost, id, opStandbyBase, query), &base); err != nil {
+		return 0, r.targetError(explainUnsupported(err))
+	}
+	query.Set("base", PlainText(base))
+	var isKnown bool
+	switch err := r.from.call(ctx, newRequest(http.MethodPost, id, opKnowsBase, query), &isKnown); {
+	case isKnown, errors.Is(err, ErrUnsupported):
+		return 0, nil
+	case err != nil:
+		return 0, r.sourceError(err)
+	}
+	switch err := r.to.callWithin(ctx, copyTimeout, newRequest(http.MethodPost, id, opStandbySeed, query), &base); {
+	case errors.Is(err, ErrUnsupported):
+		return 0, nil
+	case err != nil:
+		return 0, r.targetError(err)
+	}
+	query.Set("base", PlainText(base))
+	var parts map[string]string
+	err = json.Unmarshal([]byte(query.Get("tokens")), &parts)
+	for i := 0; i < len(parts) && err == nil; i++ {
+		query.Set("part", strconv.Itoa(i))
+		var size int64
+		size, err = passIndex(ctx, id, opStandbyIndex, query, r.from, r.to)
+		sent += size
+	}
+	return sent, err
 }
 
 // InstallStandby is localvolume.Standbys.InstallStandby for this node.

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -20,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/agent/freezer"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
@@ -53,8 +55,10 @@ func mountMemory(t *testing.T, dir string) {
 // machine is a node with an engine that knows only the volume "data".
 type machine struct {
 	Node
-	t    *testing.T
-	root string
+	t      *testing.T
+	root   string
+	server *Server
+	stop   context.CancelFunc // of the server
 
 	mu              sync.Mutex
 	labels, options map[string]string
@@ -64,9 +68,14 @@ type machine struct {
 }
 
 func newMachine(t *testing.T, name string) *machine {
-	m := &machine{Node: Node{Name: name}, t: t, root: t.TempDir()}
-	mountMemory(t, m.root)
-	must(t, os.Mkdir(m.root+"/volumes", 0o700))
+	root := t.TempDir()
+	mountMemory(t, root)
+	return machineIn(t, name, root)
+}
+
+func machineIn(t *testing.T, name, root string) *machine {
+	m := &machine{Node: Node{Name: name}, t: t, root: root}
+	must(t, os.MkdirAll(m.root+"/volumes", 0o700))
 	m.startDaemon()
 	return m
 }
@@ -74,14 +83,37 @@ func newMachine(t *testing.T, name string) *machine {
 func (m *machine) startDaemon() {
 	dial := serve(m.t, m)
 	dialEngine := func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }
-	server, err := NewServer(Config{Address: "unix:///engine", Dial: dialEngine, Writable: true, Logger: slog.New(slog.DiscardHandler)})
+	runDir := m.t.TempDir()
+	containers, err := freezer.New(runDir + "/frozen.json")
+	must(m.t, err)
+	server, err := NewServer(Config{
+		Address: "unix:///engine", Dial: dialEngine, Writable: true, Freezer: containers, RunDir: runDir,
+		Logger: slog.New(slog.DiscardHandler),
+	})
 	must(m.t, err)
 	if !server.CanCopy() {
 		m.t.Skip(server.unreadable)
 	}
-	m.Dial = serve(m.t, server)
-	go server.Run(m.t.Context())
+	server.machine.Dial = dialThisProcess
+	if m.stop != nil {
+		m.stop()
+	}
+	ctx, stop := context.WithCancel(m.t.Context())
+	m.Dial, m.server, m.stop = serve(m.t, server), server, stop
+	go server.Run(ctx)
 	synctest.Wait()
+}
+
+// dialThisProcess returns a real socket, from which a server learns that its engine has the same mounts.
+func dialThisProcess(context.Context) (net.Conn, error) {
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(ends[1])
+	near := os.NewFile(uintptr(ends[0]), "engine")
+	defer near.Close()
+	return net.FileConn(near)
 }
 
 func (m *machine) dataDir() string { return m.root + "/volumes/data/_data" }
@@ -105,9 +137,11 @@ func (m *machine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = map[string]any{"Driver": "local", "Mountpoint": m.dataDir(), "Labels": m.labels, "Options": m.options}
 	case "/containers/json":
 		if len(m.containers) > 0 && m.containers[0] != "" {
-			answer = []any{map[string]any{"Names": []string{"/" + m.containers[0]}}}
+			answer = []any{map[string]any{"Id": m.containers[0], "Names": []string{"/" + m.containers[0]}}}
 		}
 		m.containers = m.containers[min(1, len(m.containers)):]
+	default:
+		answer = map[string]any{"State": map[string]any{"Running": r.URL.Path != "/containers/exited/json"}}
 	}
 	_ = dockerapi.WriteJSON(w, http.StatusOK, answer)
 }
@@ -281,6 +315,10 @@ func silent(t *testing.T) Node {
 		if strings.HasSuffix(r.URL.Path, opDiscard) {
 			return
 		}
+		if op := filepath.Base(r.URL.Path); op != opExport && op != opStage {
+			w.WriteHeader(http.StatusNotImplemented)
+			return
+		}
 		if strings.HasSuffix(r.URL.Path, opExport) {
 			_, _ = io.WriteString(w, "{}\n")
 			w.(http.Flusher).Flush()
@@ -321,11 +359,11 @@ func TestUsage_reportsSizeAndRoom(t *testing.T) {
 			Exists: true, Measured: true, UserMapping: "off", Bytes: 4096, Files: 1,
 			Free: got.Free, LastChange: got.LastChange,
 		}
-		if got != want || got.LastChange == 0 || err != nil {
+		if !reflect.DeepEqual(got, want) || got.LastChange == 0 || err != nil {
 			t.Errorf("%+v, %v", got, err)
 		}
 		got, err = to.Peek(t.Context(), "data")
-		if want := (Usage{Measured: true, UserMapping: "off", Free: 8<<20 - 8<<20/20}); got != want || err != nil {
+		if want := (Usage{Measured: true, UserMapping: "off", Free: 8<<20 - 8<<20/20}); !reflect.DeepEqual(got, want) || err != nil {
 			t.Errorf("without the volume: %+v, %v", got, err)
 		}
 		from.options = map[string]string{"device": "/srv"}

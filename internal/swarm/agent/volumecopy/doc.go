@@ -6,7 +6,8 @@
 // target extracts it into a staging directory, and later exchanges that with the volume's directory in one system
 // call. Staged data is known only in memory, so a restart discards it. The [Files] of a project are staged too.
 //
-// Exports and standbys are made from a snapshot: passes while the writers run, and a last one while they are frozen.
+// Exports and standbys have the data of one moment. On Btrfs, the writers are frozen for a snapshot. Elsewhere, there are
+// passes while they run, and a last one while they are frozen.
 //
 // The package never decides which copy is current, and never changes the source.
 package volumecopy
@@ -42,10 +43,18 @@ const (
 	opImport  = "import"  // ?name=&stack=&parts=; takes a tar archive, and returns the older copies, one on each line
 	opImage   = "image"   // takes a task in protobuf
 
+	// These tell a sender what its receiver has. Release 0.3.0 answers them with 501.
+	opSeed         = "seed"          // ?attempt=; takes the source's Usage with its labels
+	opIndex        = "index"         // ?attempt=; returns the index of the seed
+	opStoreIndex   = "store-index"   // ?attempt=, or ?base=&part= for a standby; takes an index
+	opKnowsBase    = "knows-base"    // ?tokens=&base=; returns whether opRound can do without a seed
+	opStandbySeed  = "standby-seed"  // ?tokens=; returns the base for opRound
+	opStandbyIndex = "standby-index" // ?tokens=&part=; returns the index of one volume
+
 	// For these, NAME is the ID of a standby.
-	opRound          = "round"           // ?tokens=&base=; returns a stream, and the length of the freeze in frozenTrailer
+	opRound          = "round"           // ?tokens=&base=&interval=; returns a stream, frozenTrailer and noSnapshotTrailer
 	opStandbyBase    = "standby-base"    // ?tokens=; returns the base for opRound
-	opStandbyStore   = "standby-store"   // ?tokens=&time=; takes the result of opRound
+	opStandbyStore   = "standby-store"   // ?tokens=&time=; takes the result of opRound, and returns the time of the last damage
 	opStandbyInstall = "standby-install" // ?tokens=&older=; returns the time of the data
 	opStandbyRemove  = "standby-remove"
 )
@@ -55,8 +64,9 @@ const (
 const onPath = "path-"
 
 const (
-	errorTrailer  = "Skep-Error"
-	frozenTrailer = "Skep-Frozen"
+	errorTrailer      = "Skep-Error"
+	frozenTrailer     = "Skep-Frozen"
+	noSnapshotTrailer = "Skep-No-Snapshot"
 )
 
 // Config configures a Server.
@@ -66,6 +76,8 @@ type Config struct {
 	Dial     engine.DialFunc
 	Writable bool
 	Freezer  *freezer.Freezer
+	// RunDir is a directory in memory, for a sender's files while the disk is full. It may be empty.
+	RunDir string
 	// PullImage pulls the image of a task that is not assigned to this node.
 	PullImage func(context.Context, *swarmv1.Task) error
 	Logger    *slog.Logger
@@ -88,6 +100,7 @@ type Usage struct {
 	CannotReceive      string
 	UserMapping        string
 	Path               string
+	Labels             map[string]string `json:",omitempty"` // only with the parameter labels=1
 }
 
 // header describes the volume of an archive.

@@ -119,13 +119,19 @@ func (s *storage) checkUserMapping(ofSource string) error {
 
 func isWithin(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
+// mountPointOf returns the mount point of a path that has no symbolic links.
+func (s *storage) mountPointOf(path string) string {
+	for _, point := range slices.Backward(s.mountPoints) {
+		if isWithin(path, point) {
+			return point
+		}
+	}
+	return "/"
+}
+
 // hasOwnMount reports whether the volumes are on another mount than the engine's directory. Files cannot be
 // renamed from one to the other then.
-func (s *storage) hasOwnMount() bool {
-	return slices.ContainsFunc(s.mountPoints, func(point string) bool {
-		return isWithin(s.volumes, point) != isWithin(s.root, point)
-	})
-}
+func (s *storage) hasOwnMount() bool { return s.mountPointOf(s.volumes) != s.mountPointOf(s.root) }
 
 // stagingArea returns the directory for the staged data of a volume. The engine takes each directory in s.volumes
 // for a volume when it starts, so if they have their own mount, the only place is beside the volume's data.
@@ -245,6 +251,7 @@ func (e localEngine) checkContainers(ctx context.Context, v *volume, withTasks b
 		query.Set("filters", string(filters))
 	}
 	var running []struct {
+		ID     string
 		Names  []string
 		Labels map[string]string
 		Mounts []container.MountPoint
@@ -256,10 +263,24 @@ func (e localEngine) checkContainers(ctx context.Context, v *volume, withTasks b
 	for _, c := range running {
 		_, isTask := c.Labels[taskfilter.Label]
 		mountsIt := v.path == "" || slices.ContainsFunc(c.Mounts, isPart)
-		if mountsIt && (withTasks || !isTask) {
+		if !mountsIt || (isTask && !withTasks) {
+			continue
+		}
+		if state, err := e.stateOf(ctx, c.ID); err != nil || state.Running {
 			name := strings.TrimPrefix(strings.Join(c.Names, ", "), "/")
-			return errdefs.ErrConflict.WithMessage("container " + name + " runs with the volume; stop it first")
+			return cmp.Or(err, errdefs.ErrConflict.WithMessage("container "+name+" runs with the volume; stop it first"))
 		}
 	}
 	return nil
+}
+
+// stateOf returns the state of a container, or the zero value if it is gone. The engine's list is not enough: on a full
+// disk, it goes on showing a container that has exited.
+func (e localEngine) stateOf(ctx context.Context, id string) (container.State, error) {
+	var found struct{ State container.State }
+	err := e.call(ctx, http.MethodGet, "/containers/"+id+"/json", nil, nil, &found)
+	if err != nil && !errdefs.IsNotFound(err) {
+		return found.State, engineError(err)
+	}
+	return found.State, nil
 }

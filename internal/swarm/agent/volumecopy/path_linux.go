@@ -11,6 +11,7 @@ import (
 
 	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
+	"github.com/skep/skep/internal/swarm/agent/volumecopy/btrfs"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
@@ -60,20 +61,23 @@ func (s *storage) checkTree(name, root string) error {
 	return nil
 }
 
-// stageBeside turns an empty staging directory into a link to a new directory beside a path, and creates the missing
-// parents. Through the link, a later process finds what this one has left.
-func stageBeside(path, dir string) error {
-	beside := filepath.Join(filepath.Dir(path), "."+stagingName+"-"+filepath.Base(dir))
-	if err := cmp.Or(os.Remove(dir), os.Symlink(beside, dir), syncDirs(filepath.Dir(dir))); err != nil {
+// stageElsewhere turns an empty staging directory into a link to a new directory in parent, which it creates if
+// necessary. Through the link, a later process finds what this one has left.
+func stageElsewhere(parent, dir string) error {
+	target := filepath.Join(parent, "."+stagingName+"-"+filepath.Base(dir))
+	if err := cmp.Or(os.Remove(dir), os.Symlink(target, dir), syncDirs(filepath.Dir(dir))); err != nil {
 		return err
 	}
-	return os.MkdirAll(beside, 0o700)
+	return os.MkdirAll(target, 0o700)
 }
 
-// removeStaged removes a staging directory, also one of stageBeside.
+// removeStaged removes a staging directory, also one of stageElsewhere.
 func removeStaged(dir string) error {
-	beside, _ := os.Readlink(dir) // RemoveAll ignores an empty path
-	if err := os.RemoveAll(beside); err != nil {
+	if snapshot := filepath.Join(dir, snapshotName); dir != "" && exists(snapshot) {
+		_ = btrfs.Remove(snapshot) // or else RemoveAll tries it, and reports its error
+	}
+	target, _ := os.Readlink(dir) // RemoveAll ignores an empty path
+	if err := os.RemoveAll(target); err != nil {
 		return err
 	}
 	return os.RemoveAll(dir)
@@ -105,7 +109,7 @@ func (v *volume) replacePath(ctx context.Context, dir string, expendable int64) 
 
 // setAside frees the volume's path. Only expendable files go into the staging directory, and are deleted with it.
 func (v *volume) setAside(ctx context.Context, dir string, expendable int64) (older string, err error) {
-	size, err := archive.Measure(ctx, v.path, func(archive.Size) bool { return false })
+	size, err := archive.Measure(ctx, v.path, nil)
 	if err != nil {
 		return "", err
 	}

@@ -35,9 +35,9 @@ func TestReplacePath_deletesOnlyAnUnchangedCopy(t *testing.T) {
 		project, staged := t.TempDir(), t.TempDir()
 		v := &volume{path: project + "/db"}
 		writeNote(t, v.path, "former")
-		must(t, stageBeside(v.path, staged))
+		must(t, stageElsewhere(filepath.Dir(v.path), staged))
 		writeNote(t, filepath.Join(staged, archive.TreeName), "current")
-		size, err := archive.Measure(t.Context(), v.path, func(archive.Size) bool { return false })
+		size, err := archive.Measure(t.Context(), v.path, nil)
 		must(t, err)
 		older, err := v.replacePath(t.Context(), staged, c.expendable(size.LastChange))
 		must(t, errors.Join(err, removeStaged(staged)))
@@ -57,7 +57,7 @@ func TestReplacePath_installsASingleFileThatWasReplacedBetweenPasses(t *testing.
 	writeNote(t, source, "first")
 	sender := archive.Sender{Root: source + "/note", Work: t.TempDir()}
 	must(t, archive.Pipe(t.Context(), staged, 0, func(w io.Writer) error {
-		_, err := sender.SendLive(t.Context(), w)
+		_, err := sender.Send(t.Context(), w)
 		return err
 	}))
 	writeNote(t, source+"/editor", "second")

@@ -24,7 +24,7 @@ import (
 )
 
 // expiryInterval is the time between two looks for staged data that has expired.
-const expiryInterval = time.Hour
+const expiryInterval = time.Minute
 
 // Run removes staged data that is not needed, first that of an earlier process, until ctx is done.
 func (s *Server) Run(ctx context.Context) {
@@ -139,7 +139,7 @@ func (s *Server) stageFor(ctx context.Context, v *volume, attempt string, labels
 	}
 	data, err := s.staging.create(v.stagingArea(v.name), v.name, attempt)
 	if err == nil && v.path != "" {
-		err = stageBeside(v.path, data.dir)
+		err = stageElsewhere(filepath.Dir(v.path), data.dir)
 	}
 	return data, err
 }
@@ -242,7 +242,8 @@ func syncDirs(paths ...string) error {
 	return nil
 }
 
-// discard removes the staged data of an attempt, or of any attempt if that is empty.
+// discard removes the staged data of an attempt, or of any attempt if that is empty. The source of a move has its
+// index and its snapshot there.
 func (s *Server) discard(ctx context.Context, name, attempt string) error {
 	if s.unreadable != "" {
 		return nil
@@ -255,6 +256,7 @@ func (s *Server) discard(ctx context.Context, name, attempt string) error {
 	if data := s.staging.get(name); data != nil && matches(data.attempt) {
 		s.staging.drop(name)
 	}
+	s.staging.dropAll(indexKey(name, attempt))
 	end()
 	in, err := s.engine.storage(ctx)
 	if err == nil {

@@ -1,12 +1,15 @@
 package volumecopy
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strconv"
 	"sync"
 	"time"
@@ -22,6 +25,7 @@ func Copy(ctx context.Context, volume string, from, to Node, pass localvolume.Pa
 		if err := to.Discard(ctx, volume, ""); err != nil {
 			return &localvolume.TargetError{Err: err}
 		}
+		pass.Continues = seedMove(ctx, volume, from, to, pass.Attempt) == nil // or else all data is sent
 	}
 	query := attemptQuery(pass.Attempt)
 	query.Set("live", strconv.FormatBool(pass.Live))
@@ -29,6 +33,36 @@ func Copy(ctx context.Context, volume string, from, to Node, pass localvolume.Pa
 	query.Set("expendable", strconv.FormatInt(pass.Expendable, 10))
 	r := &relay{volume: volume, from: from, to: to, progress: progress, patience: workTimeout}
 	return r.run(ctx, newRequest(http.MethodPost, volume, opExport, query), newRequest(http.MethodPost, volume, opStage, query))
+}
+
+// seedMove lets a move begin with what the target has of a volume.
+func seedMove(ctx context.Context, volume string, from, to Node, attempt string) error {
+	usage, err := from.usage(ctx, volume, url.Values{"first": {"1"}, "labels": {"1"}})
+	if err != nil {
+		return err
+	}
+	body, _ := json.Marshal(usage) // it cannot fail
+	seed := newRequest(http.MethodPost, volume, opSeed, attemptQuery(attempt))
+	seed.Body, seed.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+	// An empty index shows that the source takes one, before the target has any work.
+	if err := from.call(ctx, newRequest(http.MethodPost, volume, opStoreIndex, attemptQuery(attempt)), nil); err != nil {
+		return err
+	}
+	if err := to.callWithin(ctx, copyTimeout, seed, nil); err != nil {
+		return err
+	}
+	_, err = passIndex(ctx, volume, opIndex, attemptQuery(attempt), from, to)
+	return err
+}
+
+// passIndex takes the index that an operation returns from the receiver of a copy to its sender, and returns its size.
+func passIndex(ctx context.Context, name, operation string, query url.Values, sender, receiver Node) (size int64, err error) {
+	r := &relay{volume: "checksums", from: receiver, to: sender, progress: func(n int64) { size = n }, patience: workTimeout}
+	err = r.run(ctx, newRequest(http.MethodPost, name, operation, query), newRequest(http.MethodPost, name, opStoreIndex, query))
+	if err != nil {
+		return 0, errors.New(err.Error()) // a TargetError would blame the wrong node
+	}
+	return size, nil
 }
 
 // relay passes the response of the source to the target. The first failure is the cause of ctx.
@@ -40,6 +74,7 @@ type relay struct {
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	export   *http.Response
+	answer   string // of the target
 	watchdog *time.Timer
 }
 
@@ -108,9 +143,11 @@ func (r *relay) connect(export, stage *http.Request) error {
 		}
 		r.failAfter(r.patience, r.targetError, errSlow(r.patience))
 	})
-	_, err = target.readResponse() //nolint:bodyclose // see call
+	resp, err := target.readResponse() //nolint:bodyclose // see call
 	if err != nil {
 		err = r.targetError(err)
+	} else {
+		_ = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&r.answer) // most operations have none
 	}
 	r.cancel(err)
 	return err

@@ -131,7 +131,7 @@ func (r *replacement) commit(ctx context.Context) (older string, err error) {
 		return "", r.fill(ctx, v, r.Dir, r.labels)
 	}
 	aside := v
-	former, err := archive.Measure(ctx, v.dataDir(), func(archive.Size) bool { return false })
+	former, err := archive.Measure(ctx, v.dataDir(), nil)
 	for at := time.Unix(0, former.LastChange); err == nil && aside.exists; at = at.Add(time.Second) {
 		aside, err = r.find(ctx, localvolume.OlderName(r.name, at))
 	}

@@ -5,10 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -16,114 +18,107 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
-	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-// sendTar takes a snapshot into a staging directory, and responds with that as a tar archive.
-func (s *Server) sendTar(w http.ResponseWriter, r *http.Request) error {
-	ctx, key := r.Context(), "export/"+randomid.New()
-	snap, err := s.newSnapshot(r)
-	if err != nil {
-		return err
-	}
-	data, err := s.staging.create(snap.storage.stagingArea(snap.names[len(snap.names)-1]), key, "")
-	defer s.staging.garbage.Notify()
-	defer s.staging.drop(key)
-	if err := cmp.Or(err, snap.workIn(data.dir)); err != nil {
-		return err
-	}
-	var trees []string
-	for _, sender := range snap.senders {
-		sender.Receiver, trees = sender.Work, append(trees, filepath.Join(sender.Work, archive.TreeName))
-	}
-	var export volumestatus.Export
-	export.Frozen, err = snap.take(ctx, func(i int, send func(io.Writer) error) error {
-		return archive.Pipe(ctx, snap.senders[i].Work, snap.senders[i].Reserve, send)
-	})
-	if errors.Is(err, archive.ErrNoRoom) {
-		return immovableError("an export needs room for a second copy of the data in " + filepath.Dir(data.dir))
-	}
-	if err != nil {
-		return err
-	}
-	contents := archive.Contents{Names: snap.names}
-	_ = json.Unmarshal([]byte(r.URL.Query().Get("anonymous")), &contents.Anonymous) // older managers send none
-	export.Size = snap.size(ctx)
-	description, _ := json.Marshal(export) // it cannot fail
-	w.Header().Set(volumestatus.ExportHeader, string(description))
-	s.stream(w, clientTimeout, func(out io.Writer) error {
-		return archive.WriteTar(ctx, out, contents, trees, snap.storage.owner())
-	})
-	return nil
-}
-
 // sendRound responds with the stream of one round of a standby: a line with a roundHeader, each pass after the byte
-// nextPass, and the byte lastPass. A pass has an archive for each volume.
+// nextPass, the byte lastPass, and the digests in JSON. A pass has an archive for each volume. Release 0.3.0 neither sends
+// nor reads digests.
 func (s *Server) sendRound(w http.ResponseWriter, r *http.Request, id string) error {
-	key := "index/" + id
+	key, began := indexKey(id, ""), time.Now()
 	ctx, end, err := s.staging.preempt(r.Context(), key, "")
 	if err != nil {
 		return err
 	}
 	defer end()
-	snap, err := s.newSnapshot(r)
+	o, err := s.newOutgoing(r)
 	if err != nil {
 		return err
 	}
-	for _, name := range snap.names {
-		if found, _ := s.engine.lookUp(ctx, name); found != nil && len(found.Options) > 0 {
-			return immovableError(name + " has driver options; mount its directory itself to get a standby")
-		}
-	}
-	head := roundHeader{Generation: randomid.New(), Labels: snap.labels, UserMapping: snap.storage.userMapping}
-	indexes := s.staging.renew(snap.storage.stagingArea("/"), key)
-	if err := snap.workIn(filepath.Join(indexes, head.Generation)); err != nil {
+	defer o.close()
+	head, err := o.beginRound(ctx, s.staging.renew(s.workArea(o.storage), key), r.URL.Query().Get("base"))
+	if err != nil {
 		return err
-	}
-	if head.Base, err = snap.continueFrom(indexes, r.URL.Query().Get("base"), head.Generation); err != nil {
-		return err
-	}
-	if head.Base == "" {
-		head.Size = snap.size(ctx)
 	}
 	s.stream(w, leaderTimeout, func(out io.Writer) error {
 		defer context.AfterFunc(ctx, func() { _ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) })()
-		if err := json.NewEncoder(out).Encode(head); err != nil {
+		frozen, err := o.writeRound(ctx, out, head)
+		if err != nil {
 			return err
 		}
-		frozen, err := snap.take(ctx, func(i int, send func(io.Writer) error) error {
-			if i == 0 {
-				_, _ = out.Write([]byte{nextPass}) // send gets the same error
-			}
-			return send(out)
-		})
-		if err == nil {
-			w.Header().Set(frozenTrailer, frozen.String())
-			_, err = out.Write([]byte{lastPass})
-		}
-		return err
+		w.Header().Set(frozenTrailer, frozen.String())
+		w.Header().Set(noSnapshotTrailer, o.whyNoSnapshot())
+		// A snapshot holds on to deleted data, so it stays only until the next round is overdue. That round waits for the
+		// standby's share of this one, and for the rest after both.
+		interval, _ := time.ParseDuration(r.URL.Query().Get("interval")) // older managers send none
+		o.keepSnapshots(key, 2*interval+10*time.Since(began)+time.Minute)
+		return nil
 	})
 	return nil
 }
 
-// continueFrom gives the senders the indexes of the generation that the standby has, and removes those of all earlier
-// rounds. It returns base, or "" if this process has not sent that generation.
-func (s *snapshot) continueFrom(indexes, base, next string) (found string, err error) {
-	generations, err := os.ReadDir(indexes)
+// beginRound gives the sources the indexes of the generation base, if the directory indexes has them. It removes those
+// of all other generations.
+//
+// A generation begins with its time. So the sample of a round continues that of the last one that the standby has
+// checked, even after a failure, a restart or a move.
+func (o *outgoing) beginRound(ctx context.Context, indexes, base string) (head roundHeader, err error) {
+	now := time.Unix(time.Now().Unix(), 0)
+	head = roundHeader{Generation: fmt.Sprint(now.Unix(), "-", randomid.New()), UserMapping: o.storage.userMapping}
+	if hasIndexes(indexes, base, len(o.sources)) {
+		head.Base = base
+	}
+	var sample archive.Sample
+	var since int64
+	if _, err := fmt.Sscanf(base, "%d-", &since); err == nil {
+		sample = archive.SampleOf(time.Unix(since, 0), now)
+	}
+	generations, _ := os.ReadDir(indexes) // there may be none
 	for _, g := range generations {
-		switch dir := filepath.Join(indexes, g.Name()); g.Name() {
-		case next:
-		case base:
-			found = base
-			for i, sender := range s.senders {
-				index := filepath.Join(numbered(dir, i), archive.IndexName)
-				err = errors.Join(err, os.Link(index, filepath.Join(sender.Work, archive.IndexName)))
-			}
-		default:
-			err = errors.Join(err, os.RemoveAll(dir))
+		if g.Name() != head.Base {
+			err = cmp.Or(err, os.RemoveAll(filepath.Join(indexes, g.Name())))
 		}
 	}
-	return found, err
+	for i, s := range o.sources {
+		if found, _ := o.engine.lookUp(ctx, s.name); found != nil && len(found.Options) > 0 {
+			return head, immovableError(s.name + " has driver options; mount its directory itself to get a standby")
+		}
+		head.Labels, s.Digest.Sample = append(head.Labels, s.labels), sample
+		err = cmp.Or(err, s.workIn(numbered(filepath.Join(indexes, head.Generation), i)))
+		if err == nil && head.Base != "" {
+			err = s.ContinueFrom(numbered(filepath.Join(indexes, base), i))
+		}
+		if head.Base == "" || strings.Contains(base, seedMark) {
+			size, _ := archive.Measure(ctx, s.Root, nil) // a pass reports errors
+			head.Size += size.Bytes
+		}
+	}
+	return head, err
+}
+
+func (o *outgoing) writeRound(ctx context.Context, out io.Writer, head roundHeader) (frozen time.Duration, err error) {
+	if err := json.NewEncoder(out).Encode(head); err != nil {
+		return 0, err
+	}
+	deliver := func(s *source, send func(io.Writer) error) error {
+		if s == o.sources[0] {
+			_, _ = out.Write([]byte{nextPass}) // send gets the same error
+		}
+		return send(out)
+	}
+	err = retryWithoutSnapshot(func() (err error) {
+		frozen, err = o.take(ctx, o.sources, deliver)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	var digests []archive.Digest
+	for _, s := range o.sources {
+		digests = append(digests, s.Digest)
+	}
+	encoded, _ := json.Marshal(digests) // it cannot fail
+	_, err = out.Write(append([]byte{lastPass}, encoded...))
+	return frozen, err
 }
 
 // export responds with one pass of a move.
@@ -140,27 +135,34 @@ func (s *Server) export(w http.ResponseWriter, r *http.Request, name string) err
 	if !v.exists {
 		return errdefs.ErrConflict.WithMessage("the volume does not exist")
 	}
-	sender, key := archive.Sender{Root: v.dataDir()}, "index/"+name+"/"+r.URL.Query().Get("attempt")
-	continues := dockerapi.Bool(r, "continues")
-	if continues && s.staging.get(key) == nil {
+	key, continues := indexKey(name, r.URL.Query().Get("attempt")), dockerapi.Bool(r, "continues")
+	if !continues {
+		s.staging.dropAll(key) // the target may have given up its seed
+	} else if s.staging.get(key) == nil {
 		return errors.New("its skep daemon has restarted during the move")
 	}
+	o := &outgoing{Server: s, storage: v.storage}
+	defer o.close()
+	source := o.addSource(ctx, name, v.dataDir())
 	if isLive || continues {
-		sender.Work = s.staging.renew(v.stagingArea(name), key)
-		if sender.Reserve, err = makeDir(sender.Work); err != nil {
-			return err
-		}
+		err = source.workIn(s.staging.renew(s.workArea(v.storage), key))
+	}
+	if err == nil && (isLive || (continues && source.subvolume != "")) {
+		err = retryWithoutSnapshot(o.preparePass)
+	}
+	if err != nil {
+		return err
 	}
 	s.stream(w, leaderTimeout, func(out io.Writer) error {
 		err := json.NewEncoder(out).Encode(header{Labels: v.labels, UserMapping: v.userMapping, Live: isLive})
 		if err == nil && isLive {
-			_, err = sender.SendLive(ctx, out)
+			_, err = source.Send(ctx, out)
+			o.keepSnapshots(key, copyTimeout)
 		} else if err == nil {
-			err = sender.SendLast(ctx, out, checkUnused)
+			err = source.SendLast(ctx, out, checkUnused)
 		}
-		if sender.Work != "" && (err != nil || !isLive) {
-			s.staging.drop(key)
-			s.staging.garbage.Notify()
+		if err != nil || !isLive {
+			s.staging.dropAll(key)
 		}
 		return err
 	})
@@ -170,7 +172,7 @@ func (s *Server) export(w http.ResponseWriter, r *http.Request, name string) err
 // stream responds with what write writes, and with its error in a trailer. Each write may block for the time patience.
 func (s *Server) stream(w http.ResponseWriter, patience time.Duration, write func(io.Writer) error) {
 	w.Header().Set("Content-Type", "application/octet-stream")
-	w.Header().Set("Trailer", errorTrailer+", "+frozenTrailer)
+	w.Header().Set("Trailer", errorTrailer+", "+frozenTrailer+", "+noSnapshotTrailer)
 	w.WriteHeader(http.StatusOK)
 	conn := http.NewResponseController(w)
 	err := write(writerFunc(func(p []byte) (int, error) {

@@ -54,7 +54,7 @@ func NewServer(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		engine: localEngine{e}, writable: cfg.Writable, staging: newStaging(),
+		engine: localEngine{e}, writable: cfg.Writable, staging: newStaging(cfg.RunDir),
 		freezer: cfg.Freezer, pullImage: cfg.PullImage, log: cfg.Logger,
 	}
 	s.machine = localdata.Machine{IssuesTokens: true, Dial: func(ctx context.Context) (net.Conn, error) {
@@ -100,7 +100,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	name, operation, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, Prefix), "/")
 	operation, isForPath := strings.CutPrefix(operation, onPath)
-	if isForPath && slices.Contains([]string{opUsage, opExport, opStage, opInstall, opDiscard}, operation) {
+	if isForPath && slices.Contains([]string{opUsage, opSeed, opIndex, opStoreIndex, opExport, opStage, opInstall, opDiscard}, operation) {
 		name = r.URL.Query().Get("path")
 	}
 	if err := checkName(name); err != nil {
@@ -118,6 +118,17 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		return s.retire(r.Context(), name, r.URL.Query().Get("token"))
 	case "GET " + opUsage:
 		return s.usage(w, r, name)
+	case "POST " + opSeed:
+		return s.seed(r, name, attempt)
+	case "POST " + opIndex:
+		if data := s.staging.get(name); data != nil && data.attempt == attempt {
+			return s.sendIndex(w, data.dir)
+		}
+		return errGone
+	case "POST " + opStoreIndex:
+		return s.storeIndex(w, r, name)
+	case "POST " + opKnowsBase:
+		return s.knowsBase(w, r, name)
 	case "POST " + opExport:
 		return s.export(w, r, name)
 	case "POST " + opStage:
@@ -140,7 +151,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		return s.pull(r)
 	case "POST " + opRound:
 		return s.sendRound(w, r, name)
-	case "POST " + opStandbyBase, "POST " + opStandbyStore, "POST " + opStandbyInstall, "POST " + opStandbyRemove:
+	case "POST " + opStandbyBase, "POST " + opStandbySeed, "POST " + opStandbyIndex,
+		"POST " + opStandbyStore, "POST " + opStandbyInstall, "POST " + opStandbyRemove:
 		return s.serveStandby(w, r, name, operation)
 	}
 	return errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf("volumes have no operation %s %.80q", r.Method, operation))
@@ -212,6 +224,9 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, name string) erro
 		return err
 	}
 	usage := Usage{Exists: v.exists, Measured: true, UserMapping: cmp.Or(v.userMapping, "off"), Path: v.path}
+	if dockerapi.Bool(r, "labels") {
+		usage.Labels = v.labels
+	}
 	switch {
 	case !s.writable:
 		usage.Immovable = "its skep daemon does not have --engine-api full"

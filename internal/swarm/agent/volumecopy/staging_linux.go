@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,6 +23,7 @@ const stagedLifetime = 48 * time.Hour
 // staging knows which staging directories are needed. All others are garbage, which sweep removes.
 type staging struct {
 	garbage wake.Signal
+	memory  string // Config.RunDir
 
 	mu      sync.Mutex
 	running map[string]*operation  // by volume; guarded by mu, as is staged
@@ -35,10 +37,10 @@ type operation struct {
 	done    chan struct{}
 }
 
-// stagedData is a copy of a volume. Only the volume's running operation uses its fields, except dir and since.
+// stagedData is a copy of a volume. Only the volume's running operation uses its fields, except dir and expires.
 type stagedData struct {
 	dir      string
-	since    time.Time
+	expires  time.Time
 	attempt  string
 	labels   map[string]string
 	complete bool
@@ -46,8 +48,8 @@ type stagedData struct {
 	expendable int64
 }
 
-func newStaging() *staging {
-	return &staging{garbage: wake.New(), running: map[string]*operation{}, staged: map[string]*stagedData{}}
+func newStaging(memory string) *staging {
+	return &staging{garbage: wake.New(), memory: memory, running: map[string]*operation{}, staged: map[string]*stagedData{}}
 }
 
 // begin waits until op is the only operation on a volume. It cancels the operations before it for which replaces
@@ -95,7 +97,7 @@ func (s *staging) renew(area, key string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.staged[key] = cmp.Or(s.staged[key], &stagedData{dir: filepath.Join(area, randomid.New())})
-	s.staged[key].since = time.Now()
+	s.staged[key].expires = time.Now().Add(stagedLifetime)
 	return s.staged[key].dir
 }
 
@@ -108,7 +110,7 @@ func (s *staging) end(volume string, op *operation) {
 
 // create makes an empty directory in area for the data of a volume.
 func (s *staging) create(area, volume, attempt string) (*stagedData, error) {
-	data := &stagedData{dir: filepath.Join(area, randomid.New()), since: time.Now(), attempt: attempt}
+	data := &stagedData{dir: filepath.Join(area, randomid.New()), expires: time.Now().Add(stagedLifetime), attempt: attempt}
 	s.mu.Lock()
 	s.staged[volume] = data
 	s.mu.Unlock()
@@ -129,13 +131,28 @@ func (s *staging) drop(volume string) {
 	delete(s.staged, volume)
 }
 
+// dropAll has the staged data of all keys with a prefix removed.
+func (s *staging) dropAll(prefix string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.staged, func(key string, _ *stagedData) bool { return strings.HasPrefix(key, prefix) })
+	s.garbage.Notify()
+}
+
+// keep makes a staging directory that of a further key, for some time.
+func (s *staging) keep(key, dir string, lifetime time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.staged[key] = &stagedData{dir: dir, expires: time.Now().Add(lifetime)}
+}
+
 // expire makes old data garbage, and reports whether there was any.
 func (s *staging) expire() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := len(s.staged)
 	maps.DeleteFunc(s.staged, func(volume string, data *stagedData) bool {
-		return s.running[volume] == nil && time.Since(data.since) > stagedLifetime
+		return s.running[volume] == nil && time.Now().After(data.expires)
 	})
 	return len(s.staged) < before
 }
@@ -154,6 +171,9 @@ func (s *staging) needs(dir string) bool {
 // sweep removes the garbage.
 func (s *staging) sweep(in *storage) error {
 	areas, err := in.stagingAreas()
+	if s.memory != "" {
+		areas = append(areas, filepath.Join(s.memory, stagingName))
+	}
 	failures := []error{err}
 	for _, area := range areas {
 		entries, err := os.ReadDir(area)

@@ -28,6 +28,10 @@ const (
 	standbysName = "skep-standby"
 	// manifestName is the file with a manifest. A copy is complete only while it has that file.
 	manifestName = "manifest.json"
+	// damageName is a file that has the time at which a round has last found damage.
+	damageName = "damaged"
+	// seedMark and a random text follow the generation of the current copy in that of a seed.
+	seedMark = "seed."
 )
 
 // The bytes between the passes of a round.
@@ -42,7 +46,7 @@ type roundHeader struct {
 	Generation, Base string
 	Labels           []map[string]string
 	UserMapping      string
-	// Size is the disk space of the data in bytes. It is set only without a Base.
+	// Size is the disk space of the data in bytes. It is set only if Base is empty or a seed.
 	Size int64
 }
 
@@ -53,6 +57,8 @@ type manifest struct {
 	Time       time.Time           `json:"time"`
 	Volumes    []string            `json:"volumes"`
 	Labels     []map[string]string `json:"labels"`
+	// Digests are the home's. A copy from release 0.3.0 has none.
+	Digests []archive.Digest `json:"digests,omitempty"`
 }
 
 // standby is the directory of a standby. It has two copies. A round changes only the spare, exchanges it with the
@@ -88,12 +94,18 @@ func (s *Server) serveStandby(w http.ResponseWriter, r *http.Request, id, operat
 	switch operation {
 	case opStandbyBase:
 		answer = b.base()
+	case opStandbySeed:
+		answer, err = b.seed(ctx)
+	case opStandbyIndex:
+		return s.sendIndex(w, numbered(b.spare, partOf(r)))
 	case opStandbyInstall:
 		answer, err = b.install(ctx, dockerapi.Bool(r, "older"), dockerapi.Bool(r, "aside"))
 	default:
 		body := newRequestBody(ctx, w, r, leaderTimeout)
 		defer context.AfterFunc(ctx, body.interrupt)()
 		err = b.receive(ctx, bufio.NewReaderSize(body, maxHeader), r.URL.Query().Get("time"))
+		damaged, _ := os.ReadFile(filepath.Join(dir, damageName)) // most standbys have no such file
+		answer = string(damaged)
 	}
 	if errors.Is(err, archive.ErrNoRoom) {
 		return immovableError("a standby needs room for two copies of the data in " + in.root)
@@ -113,16 +125,26 @@ func readManifest(dir string) (m manifest) {
 	return m
 }
 
+func writeManifest(dir string, m manifest) error {
+	data, _ := json.Marshal(m) // it cannot fail
+	return durable.WriteFile(filepath.Join(dir, manifestName), data, 0o600)
+}
+
 // base returns the generation that the next round can continue from, or "".
-func (b standby) base() string {
+func (b standby) base() string { return b.spareGeneration(b.names) }
+
+// spareGeneration returns the generation of the spare, if that has these volumes and stems from the current copy, or "".
+func (b standby) spareGeneration(volumes []string) string {
 	spare := readManifest(b.spare)
-	if spare.Generation != readManifest(b.current).Generation || !slices.Equal(spare.Volumes, b.names) {
+	origin, _, _ := strings.Cut(spare.Generation, seedMark)
+	if origin != readManifest(b.current).Generation || !slices.Equal(spare.Volumes, volumes) {
 		return ""
 	}
 	return spare.Generation
 }
 
-// receive stores a round. It reads all changes before it applies any, so a round that breaks off costs no spare.
+// receive stores a round. If the changes fit both copies, it reads all of them before it applies any, so a round that
+// breaks off costs no spare.
 func (b standby) receive(ctx context.Context, stream *bufio.Reader, began string) error {
 	var head roundHeader
 	if err := readHeader(stream, &head); err != nil {
@@ -131,19 +153,23 @@ func (b standby) receive(ctx context.Context, stream *bufio.Reader, began string
 	if len(head.Labels) != len(b.names) || head.Generation == "" || (head.Base != "" && head.Base != b.base()) {
 		return fmt.Errorf("%w: it is for another copy", archive.ErrInvalid)
 	}
-	next := manifest{Version: 1, Generation: head.Generation, Volumes: b.names, Labels: head.Labels}
+	next := &manifest{Version: 1, Generation: head.Generation, Volumes: b.names, Labels: head.Labels}
 	reserve, err := makeDir(b.current)
 	if err := cmp.Or(err, next.Time.UnmarshalText([]byte(began)), b.storage.checkUserMapping(head.UserMapping)); err != nil {
 		return err
 	}
-	apply := func() error { return b.extract(ctx, stream) }
-	if head.Base == "" {
-		err = cmp.Or(b.removeSpare(), b.checkRoom(head.Size))
-	} else {
+	apply := func() error { return b.extract(ctx, stream, next) }
+	fitsBoth := head.Base != "" && slices.Equal(readManifest(b.current).Volumes, b.names)
+	switch {
+	case fitsBoth:
 		var changes *archive.Spool
 		changes, err = b.spool(stream, reserve)
 		defer changes.Discard()
-		apply = func() error { return b.extract(ctx, changes.Reader()) }
+		apply = func() error { return b.noteDamage(b.extract(ctx, changes.Reader(), next), began) }
+	case head.Base == "":
+		err = cmp.Or(b.removeSpare(), b.checkRoom(ctx, head.Size))
+	default:
+		err = b.checkRoom(ctx, head.Size)
 	}
 	if err != nil {
 		return err
@@ -154,20 +180,31 @@ func (b standby) receive(ctx context.Context, stream *bufio.Reader, began string
 	if err := cmp.Or(exchange(b.spare, b.current), syncDirs(b.dir)); err != nil {
 		return err
 	}
-	if head.Base != "" && b.changeSpare(next, apply) == nil {
+	if fitsBoth && b.changeSpare(next, apply) == nil {
 		return nil
 	}
 	return b.changeSpare(next, func() error { return b.cloneCurrent(ctx) })
 }
 
+// noteDamage records if a whole stream of changes has not led to the home's tree, and explains that error.
+func (b standby) noteDamage(err error, at string) error {
+	if !errors.Is(err, archive.ErrDamaged) && !errors.Is(err, archive.ErrInvalid) && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	b.log.Error("a standby is damaged; repairing it", "directory", b.dir, "err", err)
+	err = os.WriteFile(filepath.Join(b.dir, damageName), []byte(at), 0o600)
+	return errors.Join(fmt.Errorf("%w; the next round repairs that", archive.ErrDamaged), err)
+}
+
 // checkRoom refuses a copy of all data that would only fill the disk. The first one needs room for its spare, too.
-func (b standby) checkRoom(size int64) error {
+func (b standby) checkRoom(ctx context.Context, size int64) error {
 	if readManifest(b.current).Generation == "" {
 		size *= 2
 	}
+	seed, _ := archive.Measure(ctx, b.spare, nil) // there may be none
 	free, reserve, err := spaceOf(b.dir)
-	if err == nil && free-reserve < size {
-		return archive.ErrNoRoom
+	if err == nil && free-reserve < size-seed.Bytes {
+		return errors.Join(archive.ErrNoRoom, b.removeSpare())
 	}
 	return err
 }
@@ -185,16 +222,20 @@ func (b standby) spool(stream io.Reader, reserve int64) (*archive.Spool, error) 
 	return changes, err
 }
 
-// changeSpare calls change while the spare is marked as incomplete. If that fails, it removes the spare.
-func (b standby) changeSpare(result manifest, change func() error) error {
+// changeSpare calls change while the spare is marked as incomplete. If that fails, the files stay as a seed, unless they
+// have filled the disk.
+func (b standby) changeSpare(result *manifest, change func() error) error {
 	if err := b.invalidateSpare(); err != nil {
 		return err
 	}
-	if err := change(); err != nil {
+	err := change()
+	if errors.Is(err, archive.ErrNoRoom) {
 		return errors.Join(err, b.removeSpare())
 	}
-	data, _ := json.Marshal(result) // it cannot fail
-	return durable.WriteFile(filepath.Join(b.spare, manifestName), data, 0o600)
+	if err != nil {
+		return err
+	}
+	return writeManifest(b.spare, *result)
 }
 
 func (b standby) invalidateSpare() error {
@@ -207,12 +248,18 @@ func (b standby) invalidateSpare() error {
 
 func (b standby) removeSpare() error { return cmp.Or(b.invalidateSpare(), os.RemoveAll(b.spare)) }
 
-// extract applies the passes of a round to the spare.
-func (b standby) extract(ctx context.Context, stream *bufio.Reader) error {
+// extract applies the passes of a round to the spare, and checks it against the digests, which it adds to result.
+func (b standby) extract(ctx context.Context, stream *bufio.Reader, result *manifest) error {
 	for passes := 0; ; passes++ {
 		switch marker, _ := stream.ReadByte(); {
 		case marker == lastPass && passes > 0:
-			_, err := io.Copy(io.Discard, io.LimitReader(stream, 1)) // the leader ends the request only after a success
+			digests, err := io.ReadAll(io.LimitReader(stream, maxHeader)) // the leader ends the request only after a success
+			if err == nil && len(digests) > 0 {
+				err = json.Unmarshal(digests, &result.Digests)
+			}
+			for i := 0; i < len(result.Digests) && err == nil; i++ {
+				err = archive.Check(ctx, treeOf(b.spare, i), result.Digests[i])
+			}
 			return err
 		case marker != nextPass:
 			return fmt.Errorf("%w: it ends early", archive.ErrInvalid)
@@ -252,10 +299,28 @@ func (b standby) locate(m manifest, name string) (i int, path string) {
 	return i, path
 }
 
+// checkLayout returns an error unless a copy has the names and sizes of a manifest.
+func checkLayout(ctx context.Context, copyDir string, m manifest) (err error) {
+	for i := 0; i < len(m.Digests) && err == nil; i++ {
+		err = archive.Check(ctx, treeOf(copyDir, i), archive.Digest{Layout: m.Digests[i].Layout})
+	}
+	return err
+}
+
 // install is localvolume.Standbys.InstallStandby. It uses up the spare, and stages all volumes before it replaces any.
 func (b standby) install(ctx context.Context, asOlder, setsAside bool) (time.Time, error) {
 	m := readManifest(b.current)
-	hasSpare := readManifest(b.spare).Generation == m.Generation
+	hasSpare := b.spareGeneration(m.Volumes) != "" && checkLayout(ctx, b.spare, m) == nil
+	// An older copy is kept even if it is damaged: no service will run on it unasked.
+	if err := checkLayout(ctx, b.current, m); err != nil && !asOlder {
+		if !hasSpare {
+			return m.Time, immovableError(fmt.Sprintf("%v; import a backup, or save what is left from %s", err, b.current))
+		}
+		if err := cmp.Or(writeManifest(b.spare, m), exchange(b.spare, b.current), syncDirs(b.dir)); err != nil {
+			return m.Time, err
+		}
+		hasSpare = false
+	}
 	replacements := map[*replacement]string{} // with the path of the data in a copy
 	for _, name := range b.names {
 		i, tree := b.locate(m, name)

@@ -130,6 +130,9 @@ func standbyFindings(v *store.View, now time.Time) (faults, notes []finding.Find
 		case all[name].Problem != "" && !hasNote[owner]:
 			notes, hasNote[owner] = append(notes, f), true
 		}
+		if s := all[name]; len(s.Volumes) > 0 && s.Volumes[0] == name { // once for each standby
+			faults = append(faults, roundFindings(owner, s, now)...)
+		}
 	}
 	for s := range v.Services.All() {
 		service := s.GetSpec().GetAnnotations()
@@ -143,6 +146,30 @@ func standbyFindings(v *store.View, now time.Time) (faults, notes []finding.Find
 		}
 	}
 	return faults, notes
+}
+
+// roundFindings returns the faults that the last complete round of a standby has shown.
+func roundFindings(owner string, s *volumestatus.Standby, now time.Time) (faults []finding.Finding) {
+	const longFreeze, recent = 2 * time.Second, 24 * time.Hour
+	if s.Frozen > longFreeze {
+		cause, remedy := "", "Check the load of its disk, and that its node runs this release of skep."
+		if s.NoSnapshot != "" {
+			cause, remedy = ", because "+s.NoSnapshot, "Change its file system; "+volumestatus.FreezeRemedy+"."
+		}
+		faults = append(faults, finding.Finding{
+			Check: finding.Volume, Remedy: remedy,
+			Cause: printable(fmt.Sprintf("The standby of %s has frozen its writers for %.1fs%s.", owner, s.Frozen.Seconds(), cause)),
+		})
+	}
+	if now.Sub(s.Repaired) < recent {
+		faults = append(faults, finding.Finding{
+			Check: finding.Volume,
+			Cause: printable(fmt.Sprintf("The standby of %s on %s had missing or damaged files at %s UTC. skep has repaired them.",
+				owner, s.Node, s.Repaired.UTC().Format(time.DateTime))),
+			Remedy: "Check that node's disk, and that nothing deletes files in skep-standby. This finding ends after a day.",
+		})
+	}
+	return faults
 }
 
 // homeProblem returns why a volume has no home that tasks can use, or "".

@@ -157,13 +157,18 @@ func (p *Protection) Next(v *store.View, now time.Time) (next *localvolume.Stand
 	if len(candidates) == 0 {
 		return nil, "no other node can run the replica" + obstacle
 	}
-	// Among new nodes, the hostname after the home's comes first. So the standbys of one home stay together.
+	// Among new nodes, one that the data has moved away from comes first, because it needs only the changes. Next is
+	// the hostname after the home's, so that the standbys of one home stay together.
+	lacksCopy := func(s *localvolume.Standby) bool {
+		left := p.Records[0].CopyOn(s.Node.ID)
+		return left == nil || left.Origin != localvolume.Moved
+	}
 	home := p.Home().Hostname
 	// A node that lacks a mount is better than none: a user can provide that later, but not the data.
 	lacksMount := func(s *localvolume.Standby) bool { return p.checkMounts(v.Nodes.Get(s.Node.ID)) != nil }
 	return slices.MinFunc(candidates, func(a, b *localvolume.Standby) int {
 		return cmp.Or(a.Unfit.Compare(b.Unfit), compareBools(lacksMount(a), lacksMount(b)),
-			b.Time.Compare(a.Time), compareBools(a.ID == "", b.ID == ""),
+			b.Time.Compare(a.Time), compareBools(a.ID == "", b.ID == ""), compareBools(lacksCopy(a), lacksCopy(b)),
 			compareBools(a.Node.Hostname < home, b.Node.Hostname < home), cmp.Compare(a.Node.Hostname, b.Node.Hostname))
 	}), ""
 }

@@ -112,6 +112,7 @@ func DescribeStandby(v *store.View, s *localvolume.Standby) *volumestatus.Standb
 	return &volumestatus.Standby{
 		Node: new(DescribeNode(v, s.Node)), Volumes: s.Volumes(), Time: s.Time,
 		Sent: s.LastRound.Sent, Frozen: s.LastRound.Frozen, Unconfirmed: !s.Time.IsZero() && s.Time.Equal(s.Inherited),
+		Took: s.LastRound.Took, NoSnapshot: s.LastRound.NoSnapshot, Repaired: s.LastRound.Repaired,
 	}
 }
 

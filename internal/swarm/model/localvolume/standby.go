@@ -24,6 +24,8 @@ type Standby struct {
 	// Time is the start of the last complete round, or zero. The copy has all that was written before.
 	Time      time.Time `json:"time,omitzero"`
 	LastRound RoundCost `json:"lastRound,omitzero"`
+	// Interval is the time between two rounds that was asked for at the last one.
+	Interval time.Duration `json:"interval,omitempty"`
 	// Inherited is the value of Time when Node took the place of a former node with its hostname. Until a round changes
 	// Time, nothing shows that Node has the files.
 	Inherited time.Time `json:"inherited,omitzero"`
@@ -49,10 +51,13 @@ func (s *Standby) Without(tokens map[string]string) *Standby {
 	return &rest
 }
 
-// RoundCost is the bytes that one renewal of a standby has sent, and how long it has frozen the writers.
+// RoundCost describes one renewal of a standby. Its fields are explained at volumestatus.Standby.
 type RoundCost struct {
-	Sent   int64         `json:"sent"`
-	Frozen time.Duration `json:"frozen"`
+	Sent       int64         `json:"sent"`
+	Frozen     time.Duration `json:"frozen"`
+	Took       time.Duration `json:"took,omitempty"`
+	NoSnapshot string        `json:"noSnapshot,omitempty"`
+	Repaired   time.Time     `json:"repaired,omitzero"`
 }
 
 // Standbys is the part of Engines that works on the files of standbys.

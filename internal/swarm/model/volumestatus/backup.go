@@ -45,6 +45,9 @@ type Imported struct {
 	With map[string]Imported `json:",omitempty"`
 }
 
+// FreezeRemedy ends the messages about a long freeze.
+const FreezeRemedy = "with snapshots on Btrfs, a freeze is short at any size: see operating/btrfs.md in the manual"
+
 // Standby is the standby that the label skep.standby asks for.
 type Standby struct {
 	// Node is nil if no node has one yet.
@@ -56,6 +59,11 @@ type Standby struct {
 	// Sent is the bytes of the last round, and Frozen how long it has frozen the writers.
 	Sent   int64
 	Frozen time.Duration
+	// Took is the length of that round. NoSnapshot says why it had to read files during the freeze, and may be empty.
+	Took       time.Duration `json:",omitempty"`
+	NoSnapshot string        `json:",omitempty"`
+	// Repaired is the time at which a round has last found damaged files, which are whole again. It is zero if none has.
+	Repaired time.Time `json:",omitzero"`
 	// Unconfirmed is set if the copy went to a former node with the hostname of Node, which may have another disk.
 	Unconfirmed bool `json:",omitempty"`
 	// Stale is set if it is much older than its interval, or cannot be made.
@@ -83,6 +91,6 @@ func (s *Standby) Warning() string {
 	if !s.Stale {
 		return fmt.Sprintf("the standby on %s has a problem: %s", s.Node, s.Problem)
 	}
-	why := cmp.Or(s.Problem, "a round takes longer than its interval")
+	why := cmp.Or(s.Problem, "a round and the rest after it take longer than its interval")
 	return fmt.Sprintf("the standby on %s is stale, with the data of %s: %s", s.Node, s.TimeText(), why)
 }

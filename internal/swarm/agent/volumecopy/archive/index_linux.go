@@ -1,20 +1,28 @@
 package archive
 
 import (
+	"cmp"
+	"context"
 	"io"
 	"math"
 	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
-// An index describes the tree that a receiver has, in the order of a pass. Only the process that wrote it reads it.
+// An index describes the tree that a receiver has, in the order of a pass. A sender writes one in each pass, and
+// can get one from the receiver. So it is not trusted, and nodes of different releases exchange this format. An empty
+// index means that the receiver has no tree.
 //
 //	index = entry* 0
 //	entry = 'D' name version index            a directory
 //	      | 'N' name version (chunk sums)* 0  a regular file that can be updated in place
 //	      | 'L' name version                  anything else
 //
-// A chunk is bufferSize bytes of a file, and the first has the number 1. sums has the XXH64 of each of its blocks, or 0
-// for a hole.
+// A chunk is bufferSize bytes of a file, and the first has the number 1. sums has the XXH64 of each of its blocks, or
+// holeSum or zerosSum.
 
 // sumSize is the size of a block's checksum, and sumsSize that of a chunk's checksums, in bytes.
 const (
@@ -36,11 +44,10 @@ func (e *encoder) indexEntry(entry indexEntry) {
 	e.number(entry.version)
 }
 
-// indexReader reads an index. file is nil if there is none.
+// indexReader reads an index.
 type indexReader struct {
 	*decoder
-	file *os.File
-	sums [sumsSize]byte
+	buf [sumsSize]byte
 }
 
 func (r *indexReader) entry() (entry indexEntry) {
@@ -50,54 +57,104 @@ func (r *indexReader) entry() (entry indexEntry) {
 	return entry
 }
 
-// chunk returns the next chunk of a file, or the number 0 after the last. sums is valid until the next call.
-func (r *indexReader) chunk() (number int64, sums []byte) {
-	if number = int64(r.number(math.MaxInt64)); number != 0 {
-		sums = r.sums[:r.number(sumsSize)]
-		r.bytes(sums)
-	}
-	return number, sums
+// noChunk is the offset after the last chunk of a file.
+const noChunk = math.MaxInt64
+
+// oldChunks goes through the chunks of a file in an index. offset and sums are those of the present chunk.
+type oldChunks struct {
+	index  *indexReader
+	offset int64
+	sums   []byte
 }
 
-func (e *encoder) chunk(number int64, sums []byte) {
-	e.number(uint64(number))
-	if number != 0 {
-		e.number(uint64(len(sums)))
-		e.bytes(sums)
+// chunks returns the chunks that the index continues with, or none if exist is false.
+func (r *indexReader) chunks(exist bool) *oldChunks {
+	c := &oldChunks{index: r, offset: noChunk}
+	if exist {
+		c.offset = -1
+		c.next()
+	}
+	return c
+}
+
+func (c *oldChunks) next() {
+	number := int64(c.index.number(noChunk / bufferSize))
+	if number == 0 {
+		c.offset = noChunk
+		return
+	}
+	if (number-1)*bufferSize <= c.offset {
+		c.index.fail("the chunks of its index are out of order")
+	}
+	c.offset, c.sums = (number-1)*bufferSize, c.index.buf[:c.index.number(sumsSize)]
+	c.index.bytes(c.sums)
+}
+
+func (c *oldChunks) skipRest() {
+	for c.offset != noChunk {
+		c.next()
 	}
 }
 
-// copySums reads the remaining chunks of a file, and writes them to another index if to is not nil.
-func (r *indexReader) copySums(to *encoder) {
-	for {
-		number, sums := r.chunk()
-		if to != nil {
-			to.chunk(number, sums)
+func (e *encoder) chunk(offset int64, sums []byte) {
+	e.number(uint64(offset/bufferSize + 1))
+	e.number(uint64(len(sums)))
+	e.bytes(sums)
+}
+
+// skip reads the content of an entry.
+func (r *indexReader) skip(entry indexEntry) {
+	for depth := 0; ; entry = r.entry() {
+		switch entry.kind {
+		case recordFile:
+			r.chunks(true).skipRest()
+		case recordDir:
+			depth++
+		case 0:
+			depth--
 		}
-		if number == 0 {
+		if depth <= 0 {
 			return
 		}
 	}
 }
 
-// skip reads the content of an entry.
-func (r *indexReader) skip(entry indexEntry) {
-	switch entry.kind {
-	case recordFile:
-		r.copySums(nil)
-	case recordDir:
-		for child := r.entry(); child.kind != 0; child = r.entry() {
-			r.skip(child)
-		}
+// Describe reads the tree that Extract has left in dir, even after an error, and writes its index to IndexName there.
+// With that index, any Sender sends only what the tree lacks. A tree that cannot be read is removed.
+func Describe(ctx context.Context, dir string, reserve int64) error {
+	tree := filepath.Join(dir, TreeName)
+	if err := cmp.Or(os.RemoveAll(filepath.Join(dir, linksName)), StoreIndex(dir, reserve, strings.NewReader(""))); err != nil {
+		return err
 	}
+	s := Sender{Root: tree, Work: dir, Reserve: reserve} // without a Flush, the index has no versions
+	if err := s.newPass(io.Discard).runWithIndex(ctx); err == nil || ctx.Err() != nil {
+		return err
+	}
+	return os.RemoveAll(tree)
 }
 
-func (r *indexReader) position() int64 {
-	offset, _ := r.file.Seek(0, io.SeekCurrent) // it cannot fail on an open file
-	return offset - int64(r.r.Buffered())
+// StoreIndex makes the result of Describe the index in the directory Sender.Work.
+func StoreIndex(work string, reserve int64, index io.Reader) error {
+	return replaceIndex(work, reserve, func(w io.Writer) error {
+		_, err := io.Copy(w, index)
+		return err
+	})
 }
 
-func (r *indexReader) seek(position int64) {
-	_, _ = r.file.Seek(position, io.SeekStart) // it fails only if there is no index, which is then not read
-	r.r.Reset(r.file)
+// ContinueFrom gives a new Sender the index of an earlier one, which had the directory work.
+func (s *Sender) ContinueFrom(work string) error {
+	link := func(name string) error { return os.Link(filepath.Join(work, name), filepath.Join(s.Work, name)) }
+	return cmp.Or(link(IndexName), ignore(link(snapshotLink), unix.ENOENT))
+}
+
+func replaceIndex(work string, reserve int64, write func(io.Writer) error) error {
+	next, err := NewSpool(work, reserve)
+	if err != nil {
+		return err
+	}
+	defer next.Discard()
+	if err := cmp.Or(write(next), os.RemoveAll(filepath.Join(work, snapshotLink))); err != nil {
+		return err
+	}
+	return os.Rename(next.file.Name(), filepath.Join(work, IndexName))
 }

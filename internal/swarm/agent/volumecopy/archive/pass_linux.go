@@ -3,7 +3,6 @@ package archive
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -12,7 +11,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sys/unix"
 )
 
@@ -22,6 +20,9 @@ const (
 	// maxOpenLinks limits the memory for files with hard links that have not all been found yet. Each takes about
 	// 50 bytes.
 	maxOpenLinks = 4 << 20
+	// maxTrustedSize is the size in bytes above which the times of a file in a snapshot are not trusted. A write sets the
+	// times when it begins, so a snapshot may have them without all of its data. Asking Btrfs about a few files is cheap.
+	maxTrustedSize = 16 << 20
 )
 
 // pass compares a tree with the old index, and writes the changes and a new index.
@@ -29,10 +30,11 @@ type pass struct {
 	*Sender
 	out, index *encoder
 	old        indexReader
-	// live makes the pass leave out files that vanish. defers is set for a Capture.
-	live, defers  bool
-	deferred      []deferredFile
-	lacksReflinks bool
+	digester
+	// live makes the pass leave out files that vanish.
+	live bool
+	// mayCache is the rest of the cacheAllowance.
+	mayCache int64
 	// unopened has the innermost directories of the walk. The stream enters them only if something has changed there.
 	unopened []string
 	links    map[inode]openLink
@@ -52,39 +54,55 @@ func (s *Sender) newPass(w io.Writer) *pass {
 	return &pass{
 		Sender: s, out: newEncoder(w), index: newEncoder(io.Discard),
 		buf: make([]byte, bufferSize), links: map[inode]openLink{}, flushed: time.Now(),
-	}
-}
-
-func (p *pass) close() {
-	_ = p.old.file.Close() // it was only read, and may be nil
-	for _, d := range p.deferred {
-		_ = unix.Close(d.fd)
+		digester: digester{digest: Digest{Sample: s.Digest.Sample}}, mayCache: cacheAllowance(),
 	}
 }
 
 func (p *pass) err() error { return cmp.Or(p.out.err, p.index.err, p.old.err) }
 
+// runWithIndex is run for a pass that others will follow.
+func (p *pass) runWithIndex(ctx context.Context) error {
+	err := replaceIndex(p.Work, p.Reserve, func(w io.Writer) error {
+		p.index = newEncoder(w)
+		err := p.run(ctx)
+		p.index.flush()
+		return cmp.Or(err, p.index.err)
+	})
+	p.Digest = p.digest
+	if err != nil || p.Snapshot == "" {
+		return err
+	}
+	top := p.Snapshot
+	if info, err := os.Lstat(top); err == nil && !info.IsDir() {
+		top = filepath.Dir(top)
+	}
+	return os.Symlink(top, filepath.Join(p.Work, snapshotLink))
+}
+
 // run writes the stream without its end.
 func (p *pass) run(ctx context.Context) (err error) {
+	var index *os.File // nil reads as empty
 	if p.Work != "" {
-		p.old.file, err = os.Open(filepath.Join(p.Work, IndexName))
+		index, err = os.Open(filepath.Join(p.Work, IndexName))
 	}
 	if ignore(err, fs.ErrNotExist) != nil {
 		return err
 	}
-	p.old.decoder = newDecoder(p.old.file)
-	root, err := openRoot(p.Root, p.buf)
+	defer index.Close()
+	p.old.decoder = newDecoder(index)
+	root, err := openRoot(cmp.Or(p.Snapshot, p.Root), p.buf)
 	if err != nil {
 		return err
 	}
 	defer root.close()
 	p.versions = versionOf(&root.st)
-	if p.old.file == nil {
+	start, _ := p.old.r.Peek(1) // after an error, the receiver rejects the whole tree
+	if len(start) == 0 {
 		p.out.bytes([]byte(magic))
 	} else {
 		p.out.bytes([]byte(changesMagic))
 	}
-	return p.sendDir(ctx, root, p.old.file != nil, 0)
+	return p.sendDir(ctx, root, len(start) > 0, 0)
 }
 
 // sendDir sends the entries of a directory. isKnown says whether the old index continues with its former entries.
@@ -133,6 +151,8 @@ func (p *pass) sendEntry(ctx context.Context, at file, old indexEntry, depth int
 	if err := at.stat(&st); err != nil {
 		return p.skipVanished(old, err)
 	}
+	p.enter(at.name, &st)
+	defer p.leave(at.name)
 	entry := indexEntry{kind: old.kind, name: at.name, version: versionOf(&st)}
 	p.versions += entry.version
 	isSame, isDir := entry.version == old.version, kindOf(st.Mode) == unix.S_IFDIR
@@ -140,7 +160,8 @@ func (p *pass) sendEntry(ctx context.Context, at file, old indexEntry, depth int
 		p.keep(old)
 		return nil
 	}
-	if !isSame && st.Ctim.Nano() >= p.settled {
+	isUncertain := st.Ctim.Nano() >= p.settled || (p.Snapshot != "" && st.Size > maxTrustedSize)
+	if !isSame && isUncertain {
 		entry.version = 0
 	}
 	f, err := open(at, &st, p.buf)
@@ -216,10 +237,7 @@ func (p *pass) sendFile(ctx context.Context, f *openFile, entry, old indexEntry)
 		return nil
 	}
 	p.index.indexEntry(entry)
-	if p.deferBlocks(f, hasSums) {
-		return nil
-	}
-	return p.sendBlocks(ctx, f.fd, &f.st, hasSums)
+	return p.sendBlocks(ctx, f, hasSums)
 }
 
 func (p *pass) sendLink(f *openFile, old indexEntry, link uint64) {
@@ -258,7 +276,10 @@ func (p *pass) record(kind uint64, name string) {
 func (p *pass) keep(old indexEntry) {
 	p.index.indexEntry(old)
 	if old.kind == recordFile {
-		p.old.copySums(p.index)
+		for c := p.old.chunks(true); c.offset != noChunk; c.next() {
+			p.addSums(c.offset, c.sums)
+		}
+		p.index.number(0)
 	}
 }
 
@@ -290,14 +311,10 @@ func (p *pass) linkOf(st *unix.Stat_t) (number uint64, known bool) {
 	return link.number, known
 }
 
-// versionOf returns a number that changes with the identity, the size and the times of a file.
+// versionOf returns a number that changes with the identity, the size and the times of a file. It leaves out the device,
+// which differs in each snapshot.
 func versionOf(st *unix.Stat_t) uint64 {
-	var buf [40]byte
-	fields := buf[:0]
-	for _, n := range []int64{int64(st.Dev), int64(st.Ino), st.Size, st.Mtim.Nano(), st.Ctim.Nano()} {
-		fields = binary.LittleEndian.AppendUint64(fields, uint64(n))
-	}
-	return xxhash.Sum64(fields)
+	return hashOf(st.Ino, uint64(st.Size), uint64(st.Mtim.Nano()), uint64(st.Ctim.Nano()))
 }
 
 func (p *pass) checkUnchanged(ctx context.Context) error {

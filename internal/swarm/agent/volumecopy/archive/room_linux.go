@@ -51,9 +51,9 @@ func (r *room) take(n int64) error {
 
 // Spool is a temporary file. Writes fail with [ErrNoRoom] before its file system is full.
 type Spool struct {
-	file         *os.File
-	room         room
-	size, copied int64
+	file *os.File
+	room room
+	size int64
 }
 
 // NewSpool creates a Spool in dir that leaves reserve bytes free.
@@ -76,13 +76,6 @@ func (s *Spool) Write(p []byte) (int, error) {
 // Reader returns a new reader of all that was written.
 func (s *Spool) Reader() *bufio.Reader {
 	return bufio.NewReaderSize(io.NewSectionReader(s.file, 0, s.size), bufferSize)
-}
-
-// copyUpTo copies the bytes between the end of the previous call and end.
-func (s *Spool) copyUpTo(w io.Writer, end int64) error {
-	_, err := io.Copy(w, io.NewSectionReader(s.file, s.copied, end-s.copied))
-	s.copied = end
-	return err
 }
 
 // Discard removes the file. s may be nil.

@@ -19,6 +19,9 @@ var ErrChanged = errors.New("its files have changed while they were copied")
 // IndexName is the file in Sender.Work that describes the receiver's tree. It is replaced, and never modified.
 const IndexName = "index"
 
+// snapshotLink is a symbolic link beside the index, to the tree in the snapshot that the index describes.
+const snapshotLink = "indexed"
+
 // timeTick is longer than the resolution of file times. Two writes within it may leave the same change time.
 const timeTick = 2 * time.Second
 
@@ -28,9 +31,14 @@ type Sender struct {
 	// Root is the tree, or a regular file. Work is a directory for the Sender alone, in which it leaves Reserve bytes free.
 	Root, Work string
 	Reserve    int64
-	// Receiver is the directory of Extract if that is on this machine, or empty. It gets reflinks of large files.
-	Receiver string
+	// Snapshot is the path of Root in a Btrfs snapshot that was taken after a Flush, or empty. The next pass reads that
+	// instead of Root. While the snapshot of the previous pass exists, it reads only the blocks that have changed.
+	Snapshot string
+	// Digest is that of the latest pass. The caller chooses its Sample.
+	Digest Digest
 
+	// receiver is the directory of Extract during a Clone. It gets reflinks of large files.
+	receiver string
 	// settled is a time in nanoseconds. If the change time of a file is older, its next write will change that.
 	settled int64
 }
@@ -56,29 +64,43 @@ func (s *Sender) Flush() error {
 	return nil
 }
 
-// SendLive makes a pass while programs write to the tree, and returns its size in bytes. Its result is not consistent.
-func (s *Sender) SendLive(ctx context.Context, w io.Writer) (int64, error) {
-	if err := s.Flush(); err != nil {
-		return 0, err
+// IsSettled reports whether any write after the latest Flush would change Size.Versions of a tree with this size.
+func (s *Sender) IsSettled(size Size) bool { return size.LastChange < s.settled }
+
+// Cost is what a pass has taken.
+type Cost struct {
+	// Sent is the size of its stream in bytes.
+	Sent int64
+	// Reading is its time without the waits for the receiver.
+	Reading time.Duration
+}
+
+// Send makes a pass after a Flush. Programs may write meanwhile, so its result is consistent only with a Snapshot.
+func (s *Sender) Send(ctx context.Context, w io.Writer) (Cost, error) {
+	began, receiver := time.Now(), &timedWriter{Writer: w}
+	p := s.newPass(receiver)
+	p.live = s.Snapshot == ""
+	if err := p.runWithIndex(ctx); err != nil {
+		return Cost{}, err
 	}
-	p := s.newPass(w)
-	defer p.close()
-	p.live = true
-	err := s.replaceIndex(func(index *encoder) error {
-		p.index = index
-		return p.run(ctx)
-	})
-	if err != nil {
-		return 0, err
-	}
-	return p.out.position(), p.out.finish()
+	cost := Cost{Sent: p.out.position(), Reading: time.Since(began) - receiver.waited}
+	return cost, p.out.finish()
+}
+
+type timedWriter struct {
+	io.Writer
+	waited time.Duration
+}
+
+func (w *timedWriter) Write(p []byte) (int, error) {
+	defer func(began time.Time) { w.waited += time.Since(began) }(time.Now())
+	return w.Writer.Write(p)
 }
 
 // SendLast makes the last pass, and writes nothing to disk. It then checks that no file has changed, and calls confirm.
 // If either fails, the stream stays incomplete, so that Extract rejects it.
 func (s *Sender) SendLast(ctx context.Context, w io.Writer, confirm func() error) error {
 	p := s.newPass(w)
-	defer p.close()
 	if err := p.run(ctx); err != nil {
 		return err
 	}
@@ -90,21 +112,6 @@ func (s *Sender) SendLast(ctx context.Context, w io.Writer, confirm func() error
 		return err
 	}
 	return p.out.finish()
-}
-
-func (s *Sender) replaceIndex(write func(*encoder) error) error {
-	next, err := NewSpool(s.Work, s.Reserve)
-	if err != nil {
-		return err
-	}
-	defer next.Discard()
-	index := newEncoder(next)
-	err = write(index)
-	index.flush()
-	if err := cmp.Or(err, index.err); err != nil {
-		return err
-	}
-	return os.Rename(next.file.Name(), filepath.Join(s.Work, IndexName))
 }
 
 // Pipe extracts the stream that send writes. dir and reserve are as for [Extract].
@@ -122,8 +129,29 @@ func Pipe(ctx context.Context, dir string, reserve int64, send func(io.Writer) e
 	return cmp.Or(ignore(sendErr, io.ErrClosedPipe), err)
 }
 
-// Clone copies the tree at root, which must not change. dir and reserve are as for [Extract].
+// Clone copies the tree at root, which must not change. dir and reserve are as for [Extract]. After an error, dir is empty.
 func Clone(ctx context.Context, root, dir string, reserve int64) error {
-	s := Sender{Root: root, Receiver: dir}
-	return Pipe(ctx, dir, reserve, func(w io.Writer) error { return s.SendLast(ctx, w, ctx.Err) })
+	s := Sender{Root: root, receiver: dir}
+	err := Pipe(ctx, dir, reserve, func(w io.Writer) error { return s.SendLast(ctx, w, ctx.Err) })
+	if err != nil {
+		return errors.Join(err, os.RemoveAll(filepath.Join(dir, TreeName)), os.RemoveAll(filepath.Join(dir, linksName)))
+	}
+	return nil
+}
+
+// reflinkToReceiver puts a reflink of a large file among the receiver's links, and returns its number, or else 0.
+//
+// Only a Clone does that. While a file that is in use has a reflink, each write splits one of its extents for good.
+func (p *pass) reflinkToReceiver(f *openFile) uint64 {
+	if p.receiver == "" || f.st.Size <= bufferSize {
+		return 0
+	}
+	p.lastLink++
+	_ = os.Mkdir(filepath.Join(p.receiver, linksName), 0o700) // it may exist
+	clone, err := os.OpenFile(filepath.Join(p.receiver, linkPath(p.lastLink)), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+	if err != nil || errors.Join(unix.IoctlFileClone(int(clone.Fd()), f.fd), clone.Close()) != nil {
+		p.receiver = ""
+		return 0
+	}
+	return p.lastLink
 }

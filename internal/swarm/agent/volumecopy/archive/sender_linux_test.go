@@ -25,7 +25,7 @@ type mirror struct {
 	target string
 }
 
-// onEachFileSystem runs a test with an empty tree: in memory, without reflinks, and with them.
+// onEachFileSystem runs a test with an empty tree: in memory, and on disks.
 func onEachFileSystem(t *testing.T, test func(*testing.T, mirror)) {
 	t.Helper()
 	for _, kind := range []string{"tmpfs", "ext4", "xfs"} {
@@ -34,17 +34,25 @@ func onEachFileSystem(t *testing.T, test func(*testing.T, mirror)) {
 			if kind != "tmpfs" {
 				dir = labtest.Disk(t, kind, dir)
 			}
-			m := mirror{&Sender{Root: dir + "/source", Work: dir + "/work"}, t, dir + "/target"}
-			must(t, errors.Join(os.Mkdir(m.Root, 0o755), os.Mkdir(m.Work, 0o700), os.Mkdir(m.target, 0o700)))
-			test(t, m)
+			test(t, newMirror(t, dir))
 		})
 	}
 }
 
+func newMirror(t *testing.T, dir string) mirror {
+	t.Helper()
+	m := mirror{&Sender{Root: dir + "/source", Work: dir + "/work"}, t, dir + "/target"}
+	m.Digest.Sample = SampleOf(time.Unix(0, 0), time.Unix(0, 0).Add(SampleCycle/2))
+	must(t, errors.Join(os.Mkdir(m.Root, 0o755), os.Mkdir(m.Work, 0o700), os.Mkdir(m.target, 0o700)))
+	return m
+}
+
 func (m mirror) live() (sent int64) {
 	m.t.Helper()
-	must(m.t, Pipe(m.t.Context(), m.target, 0, func(w io.Writer) (err error) {
-		sent, err = m.SendLive(m.t.Context(), w)
+	must(m.t, m.Flush())
+	must(m.t, Pipe(m.t.Context(), m.target, 0, func(w io.Writer) error {
+		cost, err := m.Send(m.t.Context(), w)
+		sent = cost.Sent
 		return err
 	}))
 	return sent
@@ -59,10 +67,17 @@ func (m mirror) capture(thawed func(*Capture)) {
 	must(m.t, c.Verify(m.t.Context()))
 	want := describe(m.t, m.Root)
 	thawed(&c)
-	must(m.t, Pipe(m.t.Context(), m.target, 0, func(w io.Writer) error { return c.Send(m.t.Context(), w) }))
+	must(m.t, Pipe(m.t.Context(), m.target, 0, c.Send))
+	m.wantTree(want)
+}
+
+// wantTree checks the receiver's tree against a description, and against the sender's digest.
+func (m mirror) wantTree(want any) {
+	m.t.Helper()
 	if diff := cmp.Diff(want, describe(m.t, filepath.Join(m.target, TreeName))); diff != "" {
 		m.t.Fatal(diff)
 	}
+	must(m.t, Check(m.t.Context(), filepath.Join(m.target, TreeName), m.Digest))
 }
 
 // settle makes the next capture trust the times of all present files, as if timeTick had passed.
@@ -119,25 +134,20 @@ func changeAtRandom(random *rand.Rand, root string, count int) {
 }
 
 func TestCapture_leavesTheTreeAsItWasWhenFrozen(t *testing.T) {
-	for _, isLocal := range []bool{false, true} {
-		onEachFileSystem(t, func(t *testing.T, m mirror) {
-			if isLocal {
-				m.Receiver = m.target
+	onEachFileSystem(t, func(t *testing.T, m mirror) {
+		fillWithEverything(t, m.Root, 3*bufferSize+17)
+		random := rand.New(rand.NewPCG(1, 2))
+		for round := range 60 {
+			var writer sync.WaitGroup
+			writer.Go(func() { changeAtRandom(random, m.Root, 40) })
+			m.live()
+			writer.Wait()
+			if round%2 == 0 {
+				m.settle()
 			}
-			fillWithEverything(t, m.Root, 3*bufferSize+17)
-			random := rand.New(rand.NewPCG(1, 2))
-			for round := range 60 {
-				var writer sync.WaitGroup
-				writer.Go(func() { changeAtRandom(random, m.Root, 40) })
-				m.live()
-				writer.Wait()
-				if round%2 == 0 {
-					m.settle()
-				}
-				m.capture(func(*Capture) { changeAtRandom(random, m.Root, 10) })
-			}
-		})
-	}
+			m.capture(func(*Capture) { changeAtRandom(random, m.Root, 10) })
+		}
+	})
 }
 
 func TestSender_sendsOnlyChangedBlocks(t *testing.T) {
@@ -180,7 +190,10 @@ func TestCapture_readsOnlyWhatItMustWhileFrozen(t *testing.T) {
 		m.capture(func(*Capture) {})
 		must(t, writeAt(m.Root+"/table", bytes.Repeat([]byte("row"), bufferSize), 0))
 		m.capture(func(c *Capture) {
-			most := map[string]int64{"tmpfs": 4 * bufferSize, "ext4": 3*bufferSize + 500, "xfs": 500}[filepath.Base(t.Name())]
+			most := int64(3*bufferSize + 500)
+			if m.settled == 0 {
+				most = 4 * bufferSize
+			}
 			if got := c.pass.out.position(); got > most {
 				t.Errorf("the capture has %d bytes, want at most %d", got, most)
 			}

@@ -24,9 +24,9 @@ const (
 // Owner has the first IDs of an engine's userns-remap, or zeros. Tar archives have the IDs that containers see.
 type Owner struct{ RootUID, RootGID int }
 
-// WriteTar writes trees that do not change as an export. A single tree is at the top of the archive. Each of several
-// trees is in a directory with its name.
-func WriteTar(ctx context.Context, w io.Writer, contents Contents, roots []string, owner Owner) error {
+// WriteTar writes trees as an export. A single tree is at the top of the archive. Each of several trees is in a directory
+// with its name. WriteTar calls confirm after the last file. If that fails, the archive stays incomplete.
+func WriteTar(ctx context.Context, w io.Writer, contents Contents, roots []string, owner Owner, confirm func() error) error {
 	out, sum := bufio.NewWriterSize(w, bufferSize), xxhash.New()
 	t := &tarWriter{
 		Writer: tar.NewWriter(io.MultiWriter(sum, out)), Owner: owner,
@@ -34,7 +34,7 @@ func WriteTar(ctx context.Context, w io.Writer, contents Contents, roots []strin
 	}
 	top := &tar.Header{Typeflag: tar.TypeDir, Name: "./", Mode: 0o755, ModTime: time.Now(), PAXRecords: map[string]string{}}
 	if len(roots) == 1 {
-		f, err := open(file{unix.AT_FDCWD, roots[0], notOpen}, &unix.Stat_t{Mode: unix.S_IFDIR}, t.buf)
+		f, err := openRoot(roots[0], t.buf)
 		if err != nil {
 			return err
 		}
@@ -58,9 +58,17 @@ func WriteTar(ctx context.Context, w io.Writer, contents Contents, roots []strin
 		if len(roots) > 1 {
 			name += path.Join("/", contents.Names[i])
 		}
-		if err := t.write(ctx, file{unix.AT_FDCWD, root, notOpen}, name); err != nil {
+		f, err := openRoot(root, t.buf)
+		if err != nil {
 			return err
 		}
+		clear(t.links) // each tree can be imported alone
+		if err := t.writeAndClose(ctx, f, name); err != nil {
+			return err
+		}
+	}
+	if err := confirm(); err != nil {
+		return err
 	}
 	top.PAXRecords[commentRecord] = checksumComment(sum)
 	return cmp.Or(t.WriteHeader(top), t.Close(), out.Flush())
@@ -87,13 +95,20 @@ func (t *tarWriter) write(ctx context.Context, at file, name string) error {
 	if err != nil {
 		return err
 	}
+	return t.writeAndClose(ctx, f, name)
+}
+
+func (t *tarWriter) writeAndClose(ctx context.Context, f *openFile, name string) (err error) {
 	defer f.close()
+	cache := guardCache(f)
+	defer cache.close()
 	h := t.header(f, name)
 	if name != "." {
 		err = t.WriteHeader(h)
 	}
 	for offset := int64(0); offset < h.Size && err == nil; offset += bufferSize {
 		data := t.buf[:min(bufferSize, h.Size-offset)]
+		cache.beforeRead(offset)
 		if err = readAt(f.fd, data, offset); err == nil {
 			_, err = t.Write(data)
 		}
@@ -112,12 +127,13 @@ var tarKinds = map[byte]uint32{
 
 func (t *tarWriter) header(f *openFile, name string) *tar.Header {
 	h := &tar.Header{
-		Format: tar.FormatPAX, Name: name, Linkname: f.target, Mode: int64(f.st.Mode & 0o7777),
-		Uid: max(int(f.st.Uid)-t.RootUID, 0), Gid: max(int(f.st.Gid)-t.RootGID, 0), ModTime: time.Unix(f.st.Mtim.Unix()),
+		Format: tar.FormatPAX, Name: name, Linkname: f.target, Mode: int64(f.attributes.mode & 0o7777),
+		Uid: max(int(f.attributes.uid)-t.RootUID, 0), Gid: max(int(f.attributes.gid)-t.RootGID, 0),
+		ModTime:  time.Unix(f.st.Mtim.Unix()),
 		Devmajor: int64(unix.Major(f.st.Rdev)), Devminor: int64(unix.Minor(f.st.Rdev)), PAXRecords: map[string]string{},
 	}
 	for flag, kind := range tarKinds {
-		if kind == kindOf(f.st.Mode) {
+		if kind == kindOf(f.attributes.mode) {
 			h.Typeflag = flag
 		}
 	}

@@ -17,7 +17,7 @@ import (
 func exportOf(tb testing.TB, names []string, roots ...string) []byte {
 	tb.Helper()
 	var out bytes.Buffer
-	must(tb, WriteTar(tb.Context(), &out, Contents{Names: names}, roots, Owner{}))
+	must(tb, WriteTar(tb.Context(), &out, Contents{Names: names}, roots, Owner{}, tb.Context().Err))
 	return out.Bytes()
 }
 
@@ -148,7 +148,7 @@ func TestImport_stagesSeveralVolumesInOneReading(t *testing.T) {
 	must(t, errors.Join(writeAt(a+"/rows", []byte("rows"), 3*bufferSize), writeAt(b+"/picture", []byte("cat"), 0)))
 	want := Contents{Names: []string{"/srv/a", "b", "other"}, Anonymous: map[string]string{"web.1:/files": "b"}}
 	var pipe bytes.Buffer
-	must(t, WriteTar(t.Context(), &pipe, want, []string{a, b, b}, Owner{}))
+	must(t, WriteTar(t.Context(), &pipe, want, []string{a, b, b}, Owner{}, t.Context().Err))
 	got, whole := ReadContents(&pipe)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

@@ -8,6 +8,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/swarm/agent/volumecopy/btrfs"
 )
 
 // walker visits a tree depth first, with memory that grows only with its depth. It follows no links.
@@ -99,13 +101,18 @@ type Size struct {
 	Files int64
 	// LastChange is the latest change time (ctime) of the root and all entries, in nanoseconds.
 	LastChange int64
+	// Versions changes with the identity, the size or the times of any file.
+	Versions uint64
+	// HasSubvolume is set if the tree, provided that it is on Btrfs, has a subvolume below its root.
+	HasSubvolume bool
 }
 
-// Measure returns the size of a tree that may be in use. It stops counting once enough returns true.
+// Measure returns the size of a tree that may be in use. It stops counting once enough, which may be nil, returns true.
 func Measure(ctx context.Context, root string, enough func(Size) bool) (Size, error) {
 	var size Size
 	noteChange := func(_ file, st *unix.Stat_t) error {
 		size.LastChange = max(size.LastChange, st.Ctim.Nano())
+		size.Versions += versionOf(st)
 		return nil
 	}
 	w := walker{live: true, leave: noteChange, visit: func(f file, st *unix.Stat_t) error {
@@ -115,7 +122,8 @@ func Measure(ctx context.Context, root string, enough func(Size) bool) (Size, er
 		}
 		size.Bytes += bytes
 		size.Files++
-		if enough(size) {
+		size.HasSubvolume = size.HasSubvolume || st.Ino == btrfs.RootInode
+		if enough != nil && enough(size) {
 			return fs.SkipAll
 		}
 		return noteChange(f, st)

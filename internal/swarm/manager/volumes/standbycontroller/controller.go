@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
@@ -23,8 +24,8 @@ import (
 const (
 	// planInterval is the time between two looks at the store.
 	planInterval = 500 * time.Millisecond
-	// After a failure, a standby rests for restFactor times as long as the attempt took, but no longer than its interval,
-	// and at least for minRest. So rounds that reach the limit of the freeze do not follow each other.
+	// After a failure, a standby rests for restFactor times as long as the attempt took, but no longer than its interval.
+	// In any case, it rests for minRest, and as long as the attempt took.
 	restFactor = 10
 	minRest    = 5 * time.Second
 	// maxReason limits the stored reason of a failure, which may quote a node.
@@ -38,11 +39,17 @@ type Controller struct {
 	Logger  *slog.Logger
 }
 
-// job is a step in progress, or its rest after a failure.
+// jobKey identifies the steps that must not run at the same time.
+type jobKey struct {
+	standby   string
+	forImages bool
+}
+
+// job is the latest step that has begun, with its rest after a failure.
 type job struct {
 	step
 	cancel context.CancelFunc
-	done   chan struct{}
+	isBusy *atomic.Bool
 }
 
 // Run works until ctx is done, and then returns nil. It returns an error if a write to the store fails.
@@ -51,30 +58,31 @@ func (c Controller) Run(ctx context.Context) error {
 	defer goroutines.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	jobs := map[string]job{} // by the ID of the standby
+	jobs := map[jobKey]job{}
 	for backoff.Sleep(ctx, planInterval) == nil {
-		for id, j := range jobs {
-			select {
-			case <-j.done:
-				delete(jobs, id)
-			default:
-			}
+		busy := map[jobKey]bool{} // from before the plan, so that the plan has the results of all other jobs
+		for key, j := range jobs {
+			busy[key] = j.isBusy.Load()
 		}
 		steps := plan(c.Store.View(), time.Now())
-		for _, j := range jobs {
-			if !j.isIn(steps) {
-				j.cancel()
+		for key, j := range jobs {
+			if j.indexIn(steps) >= 0 {
+				continue
+			}
+			j.cancel()
+			if !busy[key] {
+				delete(jobs, key)
 			}
 		}
 		for _, s := range steps {
-			switch _, isBusy := jobs[s.standby.ID]; {
+			switch key := (jobKey{s.standby.ID, s.action == provide}); {
 			case s.action == create:
 				s.standby.ID = randomid.New()
 				if err := c.Store.Update(ctx, func(tx *store.Tx) error { return volumes.PutStandby(tx, s.standby) }); err != nil {
 					return err
 				}
-			case !isBusy && s.isDue(time.Now()):
-				jobs[s.standby.ID] = c.start(ctx, &goroutines, s)
+			case !busy[key] && s.isDue(jobs[key].step, time.Now()):
+				jobs[key] = c.start(ctx, &goroutines, s)
 			}
 		}
 	}
@@ -83,13 +91,18 @@ func (c Controller) Run(ctx context.Context) error {
 
 func (c Controller) start(ctx context.Context, goroutines *sync.WaitGroup, s step) job {
 	ctx, cancel := context.WithCancel(ctx)
-	j := job{s, cancel, make(chan struct{})}
+	j := job{s, cancel, new(atomic.Bool)}
+	j.isBusy.Store(true)
 	goroutines.Go(func() {
-		defer close(j.done)
+		defer j.isBusy.Store(false)
 		defer cancel()
 		began, carryOut, maxRest := time.Now(), c.end, time.Hour
-		if s.action == renew {
+		switch s.action {
+		case renew:
 			carryOut, maxRest = c.renew, s.protection.Interval
+		case provide:
+			carryOut = c.provide
+		default:
 		}
 		err := carryOut(ctx, s)
 		if err == nil || ctx.Err() != nil {
@@ -99,55 +112,60 @@ func (c Controller) start(ctx context.Context, goroutines *sync.WaitGroup, s ste
 			c.Logger.Warn("work on a standby has failed; retrying",
 				"volumes", s.standby.Volumes(), "node", s.standby.Node.String(), "err", err)
 		}
-		_ = backoff.Sleep(ctx, max(min(restFactor*time.Since(began), maxRest), minRest)) // the job ends either way
+		_ = backoff.Sleep(ctx, max(min(restFactor*time.Since(began), maxRest), minRest, time.Since(began))) // the job ends either way
 	})
 	return j
 }
 
-// renew makes a round if one is due, provides the images, and stores the results. The data comes before the images,
-// because only it cannot be got later.
-func (c Controller) renew(ctx context.Context, s step) (failure error) {
-	result := *s.standby
-	if s.needsRound(time.Now()) {
-		result.Tokens, result.Time, result.Installing = s.protection.Tokens(), time.Now(), false
-		result.LastRound, failure = c.Engines.RenewStandby(ctx, &result, s.protection.Home().ID)
-		if failure != nil {
-			return c.record(ctx, s, *s.standby, failure)
+// renew makes a round, and stores its result.
+func (c Controller) renew(ctx context.Context, s step) error {
+	round := *s.standby
+	round.Tokens, round.Time, round.Interval = s.protection.Tokens(), time.Now(), s.protection.Interval
+	cost, failure := c.Engines.RenewStandby(ctx, &round, s.protection.Home().ID)
+	cost.Took = time.Since(round.Time)
+	return cmp.Or(failure, c.record(ctx, s, func(stored *localvolume.Standby) {
+		stored.Error, stored.Unfit = reasonOf(failure), time.Time{}
+		if _, isDueToNode := errors.AsType[*localvolume.TargetError](failure); isDueToNode {
+			stored.Unfit = time.Now()
 		}
-		if err := c.record(ctx, s, result, nil); err != nil {
-			return err
+		if failure == nil {
+			stored.Tokens, stored.Time, stored.Interval = round.Tokens, round.Time, round.Interval
+			stored.LastRound, stored.Installing = cost, false
 		}
-	}
-	result.Images, result.ImageError = s.images(), ""
-	for _, follower := range s.protection.Followers {
-		if err := c.Engines.ProvideImage(ctx, result.Node.ID, follower); err != nil {
-			result.ImageError = fmt.Sprintf("%.*s", maxReason, err)
-		}
-	}
-	if err := volumes.CheckStandbyPaths(ctx, c.Store.View(), c.Engines, &result); err != nil {
-		result.ImageError = fmt.Sprintf("%.*s", maxReason, err)
-	}
-	if result.Images == s.standby.Images && result.ImageError == s.standby.ImageError {
-		return nil
-	}
-	return c.record(ctx, s, result, nil)
+	}))
 }
 
-// record stores a standby with a failure or nil, if the step is still planned. It returns the failure, or its own error.
-func (c Controller) record(ctx context.Context, s step, result localvolume.Standby, failure error) error {
-	result.Error, result.Unfit = "", time.Time{}
-	if failure != nil {
-		result.Error = fmt.Sprintf("%.*s", maxReason, failure)
+// provide prepares the standby's node for a failover, and stores what that node still lacks.
+func (c Controller) provide(ctx context.Context, s step) error {
+	var lack error
+	for _, follower := range s.protection.Followers {
+		lack = cmp.Or(c.Engines.ProvideImage(ctx, s.standby.Node.ID, follower), lack)
 	}
-	if _, isDueToNode := errors.AsType[*localvolume.TargetError](failure); isDueToNode {
-		result.Unfit = time.Now()
+	lack = cmp.Or(volumes.CheckStandbyPaths(ctx, c.Store.View(), c.Engines, s.standby), lack)
+	if s.images() == s.standby.Images && reasonOf(lack) == s.standby.ImageError {
+		return nil
 	}
-	return cmp.Or(failure, c.Store.Update(ctx, func(tx *store.Tx) error {
-		if ctx.Err() != nil || !s.isIn(plan(tx.View, time.Now())) {
+	return c.record(ctx, s, func(stored *localvolume.Standby) { stored.Images, stored.ImageError = s.images(), reasonOf(lack) })
+}
+
+func reasonOf(failure error) string {
+	if failure == nil {
+		return ""
+	}
+	return fmt.Sprintf("%.*s", maxReason, failure)
+}
+
+// record changes the stored standby of a step, if that step is still planned.
+func (c Controller) record(ctx context.Context, s step, change func(*localvolume.Standby)) error {
+	return c.Store.Update(ctx, func(tx *store.Tx) error {
+		steps := plan(tx.View, time.Now())
+		i := s.indexIn(steps)
+		if ctx.Err() != nil || i < 0 {
 			return nil
 		}
-		return volumes.PutStandby(tx, &result)
-	}))
+		change(steps[i].standby)
+		return volumes.PutStandby(tx, steps[i].standby)
+	})
 }
 
 // end carries out setAside, remove and forget.

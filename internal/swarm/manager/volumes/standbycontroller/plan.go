@@ -20,6 +20,7 @@ type action int
 const (
 	create   action = iota + 1 // store its record, before it has files
 	renew                      // make a round, when one is due
+	provide                    // give its node the images, and check the paths there, beside the rounds
 	setAside                   // turn its abandoned volumes into older copies
 	remove                     // remove its files, and then its record
 	forget                     // remove its record, because its node has left the swarm
@@ -28,11 +29,11 @@ const (
 type step struct {
 	action     action
 	standby    *localvolume.Standby
-	protection *volumes.Protection // for create and renew
+	protection *volumes.Protection // for create, renew and provide
 	abandoned  map[string]string   // for setAside
 }
 
-// plan returns at most one step for each standby. It is PURE.
+// plan returns at most one step for the data of each standby, and one for its images. It is PURE.
 func plan(v *store.View, now time.Time) (steps []step) {
 	wanted := map[string]bool{}
 	for _, p := range volumes.Protections(v) {
@@ -45,7 +46,7 @@ func plan(v *store.View, now time.Time) (steps []step) {
 		if next != nil && next.ID == "" {
 			steps = append(steps, step{action: create, standby: next, protection: p})
 		} else if next != nil && len(volumes.Abandoned(v, next)) == 0 { // those are set aside first
-			steps = append(steps, step{action: renew, standby: next, protection: p})
+			steps = append(steps, step{action: renew, standby: next, protection: p}, step{action: provide, standby: next, protection: p})
 		}
 	}
 	for _, s := range volumes.Standbys(v) {
@@ -64,9 +65,20 @@ func plan(v *store.View, now time.Time) (steps []step) {
 	return steps
 }
 
-// isDue reports whether a step should begin.
-func (s step) isDue(now time.Time) bool {
-	return s.action != renew || s.needsRound(now) || s.standby.Images != s.images()
+// isDue reports whether a step should begin. previous is the one that its job has carried out before, or zero.
+//
+// Images are provided after each round, because a user may have removed them. The first round comes before them, because
+// only the data cannot be got later.
+func (s step) isDue(previous step, now time.Time) bool {
+	switch s.action {
+	case renew:
+		return s.needsRound(now)
+	case provide:
+		isAfterRound := previous.standby == nil || !previous.standby.Time.Equal(s.standby.Time)
+		return !s.standby.Time.IsZero() && (isAfterRound || s.standby.Images != s.images())
+	default:
+		return true
+	}
 }
 
 // images returns Standby.Images for the present versions of the followers.
@@ -79,15 +91,16 @@ func (s step) images() string {
 	return fmt.Sprintf("%.8x", sum.Sum(nil))
 }
 
-// needsRound reports whether the data should be copied. A time in the future is from a leader with a wrong clock.
+// needsRound reports whether the data should be copied. A round is followed by a rest of at least its own length. A time
+// in the future is from a leader with a wrong clock.
 func (s step) needsRound(now time.Time) bool {
-	return s.standby.Error != "" || now.Sub(s.standby.Time).Abs() >= s.protection.Interval ||
+	return s.standby.Error != "" || now.Sub(s.standby.Time).Abs() >= max(s.protection.Interval, 2*s.standby.LastRound.Took) ||
 		!maps.Equal(s.standby.Tokens, s.protection.Tokens())
 }
 
-// isIn reports whether a later plan still has this step.
-func (s step) isIn(steps []step) bool {
-	return slices.ContainsFunc(steps, func(other step) bool {
+// indexIn returns the position of this step in a later plan, or -1.
+func (s step) indexIn(steps []step) int {
+	return slices.IndexFunc(steps, func(other step) bool {
 		isSame := other.action == s.action && other.standby.ID == s.standby.ID
 		return isSame && (s.action != renew || maps.Equal(other.protection.Tokens(), s.protection.Tokens()))
 	})

@@ -29,6 +29,7 @@ type disk struct {
 
 	standbys     map[string]map[string]string // contents by ID and volume
 	images       []string
+	pullTime     time.Duration
 	lacksImage   bool
 	livePassTime time.Duration
 }
@@ -133,14 +134,16 @@ func (e *engines) Usage(_ context.Context, node, volume string, _ int64) (u loca
 	return u, err
 }
 
-func (e *engines) ProvideImage(_ context.Context, node string, s *swarmv1.Service) (failure error) {
+func (e *engines) ProvideImage(ctx context.Context, node string, s *swarmv1.Service) (failure error) {
+	var pullTime time.Duration
 	err := e.on(node, func(d *disk) {
+		pullTime = d.pullTime
 		d.images = append(d.images, s.GetSpec().GetTask().GetContainer().GetImage())
 		if d.lacksImage {
 			failure = errors.New("no such image")
 		}
 	})
-	if err := cmp.Or(err, failure); err != nil {
+	if err := cmp.Or(err, failure, backoff.Sleep(ctx, pullTime)); err != nil {
 		return &localvolume.TargetError{Err: err}
 	}
 	return nil

@@ -174,17 +174,17 @@ func TestStandby_ofAStackHasTheDataOfItsLabeledServices(t *testing.T) {
 		s.wantCopies("n2 [/shop/html data]")
 		s.move("data", "n2")
 		s.wantDataOn("n2", "data", "dumps", "/shop/html", "/shop/new")
-		s.wantCopies("n3 [/shop/html data]")
+		s.wantCopies("n1 [/shop/html data]")
 
 		s.setUp("n2", false)
-		s.setAvailability("n3", swarmv1.NodeSpec_DRAIN)
+		s.setAvailability("n1", swarmv1.NodeSpec_DRAIN)
 		s.wantWaiting("db")
-		s.wantRefusal(s.failOver(), "node n3 takes no tasks")
-		s.setAvailability("n3", swarmv1.NodeSpec_ACTIVE)
+		s.wantRefusal(s.failOver(), "node n1 takes no tasks")
+		s.setAvailability("n1", swarmv1.NodeSpec_ACTIVE)
 		if err := s.failOver(); err != nil {
 			s.Fatal(err)
 		}
-		s.wantDataOn("n3", "data", "/shop/html", "/shop/new")
+		s.wantDataOn("n1", "data", "/shop/html", "/shop/new")
 	})
 }
 

@@ -284,7 +284,7 @@ func (m *mover) undo(ctx context.Context, failure error) error {
 	return err
 }
 
-// discard removes the staged data. If that fails, the target removes it when its daemon starts, or at the
+// discard removes the staged data of both nodes. If that fails, a node removes it when its daemon starts, or at the
 // next move.
 func (m *mover) discard(ctx context.Context) {
 	if m.attempt == "" {
@@ -292,9 +292,11 @@ func (m *mover) discard(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, discardTimeout)
 	defer cancel()
-	for _, r := range m.records {
-		if err := m.cfg.Engines.Discard(ctx, m.move.To.ID, r.Name, m.attempt); err != nil {
-			m.log.Debug("staged data of a move was not removed", append(m.attributes(), "err", err)...)
+	for _, node := range []string{m.move.To.ID, m.from.ID} {
+		for _, r := range m.records {
+			if err := m.cfg.Engines.Discard(ctx, node, r.Name, m.attempt); err != nil {
+				m.log.Debug("staged data of a move was not removed", append(m.attributes(), "err", err)...)
+			}
 		}
 	}
 }

@@ -32,15 +32,13 @@ func (m *mover) prepareTarget(ctx context.Context) error {
 			return err
 		}
 	}
-	// The source stores checksums between the passes. A full disk must not keep a volume from moving away.
-	const checksumShare = 20
 	canCopyLive := volumes.CopiesLive(view.Nodes.Get(m.from.ID)) && volumes.CopiesLive(view.Nodes.Get(m.move.To.ID))
-	if len(running) == 0 || !canCopyLive || m.sourceFree <= m.move.Size/checksumShare {
+	if len(running) == 0 || !canCopyLive {
 		return nil
 	}
 	m.attempt = randomid.New()
 	defer m.reportProgress(ctx)()
-	return localvolume.RepeatLivePass(func() (int64, error) {
+	err := localvolume.RepeatLivePass(func() (int64, error) {
 		before := m.copied.Load()
 		for _, r := range m.outermost() {
 			if err := m.copyPass(ctx, r.Name, true); err != nil {
@@ -50,6 +48,13 @@ func (m *mover) prepareTarget(ctx context.Context) error {
 		m.continues = true
 		return m.copied.Load() - before, nil
 	})
+	// The source stores checksums between the passes. If it may lack the room for them, all data is copied after the stop.
+	const checksumShare = 20
+	if err != nil && !isDueToTarget(err) && m.sourceFree <= m.move.Size/checksumShare {
+		m.continues = false
+		return ctx.Err()
+	}
+	return err
 }
 
 // reportProgress stores the progress until stop is called.

@@ -241,3 +241,19 @@ func TestFailOver_leavesADrainPossibleAndNamesADrainedStandby(t *testing.T) {
 		s.wantRunning("db", "n1")
 	})
 }
+
+func TestStandby_restsAsLongAsItWorksAndWaitsForNoImage(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.engines.change("n2", func(d *disk) { d.pullTime = time.Hour })
+		s.database("n1", labeled(skeplabel.Standby, "1s"))
+		rounds := map[int64]bool{}
+		for end := time.Now().Add(20 * copyTime); time.Now().Before(end); time.Sleep(time.Second) {
+			if standby := volumes.StandbyOf(s.store.View(), "data"); standby != nil {
+				rounds[standby.Time.Unix()] = true
+			}
+		}
+		if len(rounds) < 9 || len(rounds) > 11 {
+			s.Errorf("there were %d rounds in the time of 20", len(rounds))
+		}
+	})
+}

@@ -1,0 +1,162 @@
+package volumecopy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+
+	"github.com/skep/skep/internal/swarm/agent/freezer"
+	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// A freeze begins only if the last live pass has read its files within maxRehearsal. If the frozen pass is slower all
+// the same, it is given up after maxFreeze.
+const (
+	maxRehearsal = 10 * time.Second
+	maxFreeze    = 15 * time.Second
+)
+
+// deliverFunc passes the stream that send writes to the receiver of a source.
+type deliverFunc func(s *source, send func(io.Writer) error) error
+
+// take brings all sources to one moment: it freezes their writers, takes the snapshots, and captures what has changed in
+// the other sources since their live passes. It delivers the passes of the sources in sent.
+//
+// After errSnapshotFailed, all passes so far have been delivered, so take can be called again.
+func (o *outgoing) take(ctx context.Context, sent []*source, deliver deliverFunc) (frozen time.Duration, err error) {
+	predicted, err := o.rehearse(ctx, sent, deliver)
+	if err != nil {
+		return 0, err
+	}
+	if err := o.prepareSnapshots(); err != nil {
+		return 0, err
+	}
+	captures := map[*source]*archive.Capture{}
+	for _, s := range withoutSnapshots(sent) {
+		captures[s] = new(archive.Capture)
+		defer captures[s].Discard()
+	}
+	writers, err := o.writers(ctx, o.sources)
+	if err != nil {
+		return 0, err
+	}
+	if len(writers) > 0 && predicted > maxRehearsal {
+		return 0, o.tooSlow("about " + predicted.Round(time.Second).String())
+	}
+	frozen, err = o.freezer.While(ctx, writers, func(ctx context.Context) error {
+		if len(writers) == 0 {
+			return o.capture(ctx, captures)
+		}
+		ctx, cancel := context.WithTimeoutCause(ctx, maxFreeze, o.tooSlow("more than "+maxFreeze.String()))
+		defer cancel()
+		if err := o.capture(ctx, captures); err != nil {
+			return cmp.Or(context.Cause(ctx), err)
+		}
+		return nil
+	})
+	err = cmp.Or(err, o.checkTokens(ctx))
+	for i := 0; i < len(sent) && err == nil; i++ {
+		if c := captures[sent[i]]; c != nil {
+			err = deliver(sent[i], c.Send)
+		} else {
+			_, err = sent[i].sendTo(ctx, deliver)
+		}
+	}
+	return frozen, err
+}
+
+func (o *outgoing) tooSlow(length string) error {
+	return immovableError(fmt.Sprintf("its writers would be frozen for %s, because %s; %s",
+		length, o.whyNoSnapshot(), volumestatus.FreezeRemedy))
+}
+
+// rehearse makes live passes if a source has no snapshots, and predicts the length of the freeze. From the second on, a
+// live pass reads the files that have changed during the pass before it, just as the frozen pass will.
+func (o *outgoing) rehearse(ctx context.Context, sources []*source, deliver deliverFunc) (predicted time.Duration, err error) {
+	if len(withoutSnapshots(sources)) == 0 {
+		return 0, nil
+	}
+	err = localvolume.RepeatLivePass(func() (sent int64, err error) {
+		predicted, err = 0, o.preparePass()
+		for i := 0; i < len(sources) && err == nil; i++ {
+			var cost archive.Cost
+			cost, err = sources[i].sendTo(ctx, deliver)
+			sent += cost.Sent
+			if sources[i].Snapshot == "" {
+				sources[i].reading = cost.Reading
+				predicted += cost.Reading
+			}
+		}
+		if predicted > maxRehearsal {
+			sent = math.MaxInt64 // asks for another pass, which may have fewer files to read
+		}
+		return sent, err
+	})
+	return predicted, err
+}
+
+// capture is the work during the freeze. It also checks that nothing else has written to the captured sources meanwhile.
+func (o *outgoing) capture(ctx context.Context, captures map[*source]*archive.Capture) error {
+	err := o.takeSnapshots()
+	for s, c := range captures {
+		if err == nil {
+			err = c.Take(ctx, s.Sender)
+		}
+	}
+	for _, c := range captures {
+		if err == nil {
+			err = c.Verify(ctx)
+		}
+	}
+	if errors.Is(err, archive.ErrChanged) {
+		return errOtherWriter
+	}
+	return err
+}
+
+const errOtherWriter = immovableError("its files have changed while they were copied: a container has just started, " +
+	"or a program outside of containers writes to them")
+
+// writers returns the running containers that can write to one of some sources. Paused ones stay as they are.
+func (o *outgoing) writers(ctx context.Context, sources []*source) (all []freezer.Container, err error) {
+	var listed []struct {
+		ID     string
+		Mounts []container.MountPoint
+	}
+	if err := o.engine.call(ctx, http.MethodGet, "/containers/json", nil, nil, &listed); err != nil {
+		return nil, engineError(err)
+	}
+	for _, c := range listed {
+		if !slices.ContainsFunc(sources, func(s *source) bool { return slices.ContainsFunc(c.Mounts, s.isWrittenBy) }) {
+			continue
+		}
+		state, err := o.engine.stateOf(ctx, c.ID)
+		if err != nil {
+			return nil, err
+		}
+		if state.Status == container.StateRunning {
+			all = append(all, freezer.Container{ID: c.ID, PID: state.Pid})
+		}
+	}
+	return all, nil
+}
+
+// isWrittenBy reports whether a mount can change the source. Tools that mount all of a machine do not count.
+func (s *source) isWrittenBy(m container.MountPoint) bool {
+	mounted := filepath.Clean(m.Source)
+	overlaps := func(dir string) bool {
+		return isWithin(mounted, dir) || (isWithin(dir, mounted) && !localvolume.IsOfSystem(mounted))
+	}
+	return m.RW && (m.Name == s.name || overlaps(s.name) || overlaps(s.Root))
+}

@@ -1,0 +1,238 @@
+package volumecopy
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// pair is a home with a table of random bytes, and the node of its standby.
+type pair struct {
+	t        *testing.T
+	home, to *machine
+	table    []byte
+}
+
+// withPair runs a test with both engines' directories on a file system of some kind.
+func withPair(t *testing.T, kind string, test func(*testing.T, *pair)) {
+	t.Helper()
+	disk := labtest.Disk(t, kind, t.TempDir())
+	synctest.Test(t, func(t *testing.T) {
+		p := &pair{t, machineIn(t, "n1", disk+"/n1"), machineIn(t, "n2", disk+"/n2"), make([]byte, 6<<20)}
+		_, _ = rand.NewChaCha8([32]byte{}).Read(p.table) // it cannot fail
+		p.home.write(string(p.table))
+		test(t, p)
+	})
+}
+
+func testStandby() *localvolume.Standby {
+	return &localvolume.Standby{ID: "s", Tokens: map[string]string{"data": ""}, Time: time.Now(), Interval: time.Minute}
+}
+
+func (p *pair) round() (localvolume.RoundCost, error) {
+	return RenewStandby(p.t.Context(), testStandby(), p.home.Node, p.to.Node)
+}
+
+// wantRound changes a byte, and checks that a round brings that into both copies with some percent of the table's size.
+func (p *pair) wantRound(percent int) localvolume.RoundCost {
+	p.t.Helper()
+	p.table[5000]++
+	p.home.write(string(p.table))
+	cost, err := p.round()
+	if must(p.t, err); cost.Sent > int64(len(p.table)*percent/100) {
+		p.t.Errorf("the round has sent %d bytes", cost.Sent)
+	}
+	for _, which := range []string{"current", "spare"} {
+		if got, err := os.ReadFile(p.copyOfTable(which)); !bytes.Equal(got, p.table) {
+			p.t.Errorf("the %s copy differs: %v", which, err)
+		}
+	}
+	return cost
+}
+
+func (p *pair) copyOfTable(which string) string {
+	return p.to.root + "/skep-standby/s/" + which + "/0/tree/file"
+}
+
+func (p *pair) wantSnapshots(want int) {
+	p.t.Helper()
+	synctest.Wait()
+	if got, _ := filepath.Glob(p.home.root + "/skep-staging/*/snapshot"); len(got) != want {
+		p.t.Errorf("the snapshots are %v, want %d", got, want)
+	}
+}
+
+func TestRound_sendsNothingThatTheOtherNodeHas(t *testing.T) {
+	for _, kind := range []string{"ext4", "btrfs"} {
+		withPair(t, kind, func(t *testing.T, p *pair) {
+			p.wantRound(101)
+			p.home.startDaemon()
+			p.wantRound(1)
+			p.to.startDaemon()
+			must(t, os.Remove(p.to.root+"/skep-standby/s/spare/"+manifestName)) // as after a power cut in a round
+			p.wantRound(1)
+
+			var sent int64
+			must(t, Copy(t.Context(), "data", p.home.Node, p.to.Node, localvolume.Pass{Attempt: "a"}, func(n int64) { sent = n }))
+			must(t, p.to.Install(t.Context(), "data", "a"))
+			if p.to.wantContent(string(p.table)); sent > 1000 {
+				t.Errorf("a move to the standby's node has sent %d bytes", sent)
+			}
+			p.home, p.to = p.to, p.home
+			p.wantRound(1) // to the node with the older copy
+		})
+	}
+}
+
+func TestRound_worksWithANodeThatKnowsNoSeeds(t *testing.T) {
+	for _, isHome := range []bool{true, false} {
+		withPair(t, "ext4", func(t *testing.T, p *pair) {
+			older := map[bool]*machine{true: p.home, false: p.to}[isHome]
+			older.Dial = serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if op := filepath.Base(r.URL.Path); op == opKnowsBase || op == opStandbySeed {
+					r.URL.Path += "-unknown"
+				}
+				older.server.ServeHTTP(w, r)
+			}))
+			p.wantRound(101)
+			p.wantRound(1)
+		})
+	}
+}
+
+func TestRound_repairsAndReportsDamage(t *testing.T) {
+	flipByte := func(path string) error {
+		data, err := os.ReadFile(path)
+		data[5<<20]++
+		return errors.Join(err, os.WriteFile(path, data, 0))
+	}
+	for name, tc := range map[string]struct {
+		damage func(path string) error
+		days   int
+	}{
+		"removed": {os.Remove, 1},
+		"added":   {func(path string) error { return os.Mkdir(path+"2", 0o700) }, 1},
+		"rotten":  {flipByte, 7},
+	} {
+		for _, copies := range []string{"current", "spare", "current spare"} {
+			t.Run(name+" in "+copies, func(t *testing.T) {
+				withPair(t, "ext4", func(t *testing.T, p *pair) {
+					if cost := p.wantRound(101); !cost.Repaired.IsZero() {
+						t.Error("a new standby has damage")
+					}
+					for which := range strings.FieldsSeq(copies) {
+						must(t, tc.damage(p.copyOfTable(which)))
+					}
+					for range tc.days {
+						time.Sleep(24 * time.Hour)
+						if _, err := p.round(); err != nil {
+							wantError(t, err, "the next round repairs that", true)
+						}
+					}
+					if cost := p.wantRound(101); cost.Repaired.IsZero() {
+						t.Error("the damage is not reported")
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestInstallStandby_takesOnlyACopyWithAllFiles(t *testing.T) {
+	for _, copies := range []string{"current", "spare", "current spare"} {
+		withPair(t, "ext4", func(t *testing.T, p *pair) {
+			p.wantRound(101)
+			for which := range strings.FieldsSeq(copies) {
+				must(t, os.Truncate(p.copyOfTable(which), 1))
+			}
+			_, err := p.to.InstallStandby(t.Context(), testStandby(), false)
+			if copies == "current spare" {
+				wantError(t, err, "missing or damaged", false)
+				p.table = nil
+			}
+			p.to.wantContent(string(p.table))
+		})
+	}
+}
+
+func TestRound_keepsOneSnapshotUntilTheNextRoundIsOverdue(t *testing.T) {
+	withPair(t, "btrfs", func(t *testing.T, p *pair) {
+		for range 3 {
+			if cost := p.wantRound(101); cost.NoSnapshot != "" {
+				t.Error(cost.NoSnapshot)
+			}
+			must(t, p.export(io.Discard))
+			time.Sleep(2 * time.Minute)
+			p.wantSnapshots(1)
+		}
+		time.Sleep(3 * time.Minute)
+		p.wantSnapshots(0)
+		p.wantRound(1)
+		p.home.startDaemon()
+		p.wantSnapshots(0)
+	})
+}
+
+func TestRound_takesNoSnapshotThatWouldLackASubvolume(t *testing.T) {
+	withPair(t, "btrfs", func(t *testing.T, p *pair) {
+		p.wantRound(101)
+		must(t, exec.Command(labtest.Program(t, "btrfs"), "subvolume", "create", p.home.dataDir()+"/inner").Run())
+		must(t, os.WriteFile(p.home.dataDir()+"/inner/note", nil, 0o600))
+		cost := p.wantRound(1)
+		if !exists(filepath.Dir(p.copyOfTable("current"))+"/inner/note") || !strings.Contains(cost.NoSnapshot, "another subvolume") {
+			t.Errorf("the round lacks the inner file, or has the wrong reason: %q", cost.NoSnapshot)
+		}
+	})
+}
+
+func (p *pair) export(w io.Writer) error {
+	return p.home.Export(p.t.Context(), testStandby().Tokens, nil, func(volumestatus.Export) io.Writer { return w })
+}
+
+func TestExport_readsInPlaceIfNoContainerWrites(t *testing.T) {
+	withPair(t, "ext4", func(t *testing.T, p *pair) {
+		must(t, p.export(writerFunc(func(data []byte) (int, error) {
+			if exists(p.home.root + "/" + stagingName) {
+				t.Error("the export has written to the disk")
+			}
+			return len(data), nil
+		})))
+		var cut bytes.Buffer
+		err := p.export(writerFunc(func(data []byte) (int, error) {
+			p.home.write("changed meanwhile")
+			return cut.Write(data)
+		}))
+		wantError(t, err, "have changed while they were copied", false)
+		if archive.Import(t.Context(), &cut, map[string]archive.Destination{"data": {Dir: t.TempDir()}}) == nil {
+			t.Error("the archive of the failed export is accepted")
+		}
+	})
+}
+
+func TestCopy_leavesAFullDiskWithAStaleListOfContainers(t *testing.T) {
+	withMachines(t, func(t *testing.T, from, to *machine) {
+		if os.WriteFile(from.root+"/filler", make([]byte, 9<<20), 0o600) == nil {
+			t.Fatal("the disk is not full")
+		}
+		from.containers = []string{"exited", "exited"}
+		for _, pass := range []localvolume.Pass{{Attempt: "a", Live: true}, {Attempt: "a", Continues: true}} {
+			must(t, Copy(t.Context(), "data", from.Node, to.Node, pass, func(int64) {}))
+		}
+		must(t, to.Install(t.Context(), "data", "a"))
+		to.wantContent("current")
+	})
+}
