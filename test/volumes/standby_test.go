@@ -90,7 +90,7 @@ func (s *swarm) daemonPID(t *testing.T, n *node) int {
 	return pid
 }
 
-// waitForFile waits until db.1 runs, and sees a text in a file. docker exec fails during a freeze.
+// waitForFile waits until db.1 runs, and sees a text in a file.
 func (s *swarm) waitForFile(t *testing.T, path, text string) {
 	t.Helper()
 	eventually(t, func() error {
@@ -136,19 +136,35 @@ func TestStandby_survivesFaults(t *testing.T) {
 		}
 		must(t, os.RemoveAll(filepath.Join(s.n2.volumeDir("data"), name)))
 	}
-	for _, full := range []struct {
-		*node
-		dir string
-	}{{s.n2, s.n2.dataRoot + "/skep-staging"}, {s.n3, s.n3.standbys()}} {
-		s.stopped(t, full.node, func() {
-			s.run(t, full.node, "sh", "-ec", `cd $0; mount -t tmpfs -o size=400m small $0; cp -a . $0; cat /dev/zero >$0/filler || :`, full.dir)
-		})
-		eventually(t, func() error { return contains(s.skepVolume(t, "ls"), "room") })
-		s.waitForFile(t, "/data/note", note)
-		must(t, contains(s.run(t, s.n3, "sh", "-c", "cat $0/*/current/0/tree/note", s.n3.standbys()), note))
-		s.run(t, full.node, "rm", "-f", full.dir+"/filler")
+	s.stopped(t, s.n3, func() {
+		const fill = `cd $0; mount -t tmpfs -o size=400m small $0; cp -a . $0; cat /dev/zero >$0/filler || :`
+		s.run(t, s.n3, "sh", "-ec", fill, s.n3.standbys())
+	})
+	eventually(t, func() error { return contains(s.skepVolume(t, "ls"), "room") })
+	s.waitForFile(t, "/data/note", note)
+	must(t, contains(s.run(t, s.n3, "sh", "-c", "cat $0/*/current/0/tree/note", s.n3.standbys()), note))
+	s.run(t, s.n3, "rm", "-f", s.n3.standbys()+"/filler")
+	s.waitForStandby(t, "data", s.n3, time.Now())
+}
+
+// TestFullDisk_letsTheDataOut fills the disk of an engine to the last block.
+func TestFullDisk_letsTheDataOut(t *testing.T) {
+	t.Parallel()
+	s := newSwarm(t, "worker")
+	s.docker(t, "swarm", "update", "--dispatcher-heartbeat", "30s")
+	must(t, s.lab.Stop(t.Context(), s.n2.Name))
+	s.run(t, s.n2, "sh", "-ec", `mount -o loop $1 /mnt; cp -a $0/. /mnt; mount --bind /mnt $0`, s.n2.dataRoot, labtest.DiskImage(t, "ext4", s.dir))
+	must(t, s.lab.Start(t.Context(), s.n2.Name))
+	s.createOn(t, s.n2, "db", "data", "--constraint", "node.hostname!=n1")
+	s.update(t, "db", "--label-add", "skep.standby=1s")
+	s.waitForStandby(t, "data", s.n3, time.Now())
+	for range 2 { // skep frees a few blocks when it notices
+		s.run(t, s.n2, "sh", "-c", "fallocate -l 2G $0; cat /dev/zero >>$0 || :", s.n2.dataRoot+"/filler")
 		s.waitForStandby(t, "data", s.n3, time.Now())
 	}
+	must(t, contains(s.shell(t, t.TempDir(), "skep volume export data | tar -xO ./note"), note))
+	s.skepVolume(t, "move", "data", "n3")
+	s.waitForFile(t, "/data/note", note)
 }
 
 // addPayload adds a directory with large files to the volume data in one step, and returns its name.

@@ -137,11 +137,14 @@ func (m *machine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = map[string]any{"Driver": "local", "Mountpoint": m.dataDir(), "Labels": m.labels, "Options": m.options}
 	case "/containers/json":
 		if len(m.containers) > 0 && m.containers[0] != "" {
-			answer = []any{map[string]any{"Id": m.containers[0], "Names": []string{"/" + m.containers[0]}}}
+			mounts := []any{map[string]any{"Name": "data", "RW": true}}
+			answer = []any{map[string]any{"Id": m.containers[0], "Mounts": mounts, "Names": []string{"/" + m.containers[0]}}}
 		}
 		m.containers = m.containers[min(1, len(m.containers)):]
+	case "/containers/exited/json":
+		answer = map[string]any{"State": map[string]any{"Status": "exited"}}
 	default:
-		answer = map[string]any{"State": map[string]any{"Running": r.URL.Path != "/containers/exited/json"}}
+		answer = map[string]any{"State": map[string]any{"Status": "running", "Running": true}}
 	}
 	_ = dockerapi.WriteJSON(w, http.StatusOK, answer)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/skep/skep/internal/swarm/agent/freezer"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -28,7 +29,7 @@ type tarExport struct {
 
 // sendTar responds with a tar archive of some volumes at one moment.
 func (s *Server) sendTar(w http.ResponseWriter, r *http.Request) error {
-	o, err := s.newOutgoing(r)
+	o, err := s.newOutgoing(r, freezer.Limit)
 	if err != nil {
 		return err
 	}

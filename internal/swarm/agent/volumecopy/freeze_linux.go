@@ -20,12 +20,9 @@ import (
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-// A freeze begins only if the last live pass has read its files within maxRehearsal. If the frozen pass is slower all
-// the same, it is given up after maxFreeze.
-const (
-	maxRehearsal = 10 * time.Second
-	maxFreeze    = 15 * time.Second
-)
+// roundFreezeLimit is the longest freeze for a standby. It is lower than freezer.Limit, which an export may use, because
+// rounds repeat without anybody asking for them.
+const roundFreezeLimit = 15 * time.Second
 
 // deliverFunc passes the stream that send writes to the receiver of a source.
 type deliverFunc func(s *source, send func(io.Writer) error) error
@@ -51,14 +48,14 @@ func (o *outgoing) take(ctx context.Context, sent []*source, deliver deliverFunc
 	if err != nil {
 		return 0, err
 	}
-	if len(writers) > 0 && predicted > maxRehearsal {
+	if len(writers) > 0 && o.isNearLimit(predicted) {
 		return 0, o.tooSlow("about " + predicted.Round(time.Second).String())
 	}
 	frozen, err = o.freezer.While(ctx, writers, func(ctx context.Context) error {
 		if len(writers) == 0 {
 			return o.capture(ctx, captures)
 		}
-		ctx, cancel := context.WithTimeoutCause(ctx, maxFreeze, o.tooSlow("more than "+maxFreeze.String()))
+		ctx, cancel := context.WithTimeoutCause(ctx, o.freezeLimit, o.tooSlow("more than "+o.freezeLimit.String()))
 		defer cancel()
 		if err := o.capture(ctx, captures); err != nil {
 			return cmp.Or(context.Cause(ctx), err)
@@ -76,9 +73,12 @@ func (o *outgoing) take(ctx context.Context, sent []*source, deliver deliverFunc
 	return frozen, err
 }
 
+// isNearLimit reports whether a freeze would be likely to reach the limit. One pass may well be half slower than another.
+func (o *outgoing) isNearLimit(predicted time.Duration) bool { return predicted*3/2 >= o.freezeLimit }
+
 func (o *outgoing) tooSlow(length string) error {
-	return immovableError(fmt.Sprintf("its writers would be frozen for %s, because %s; %s",
-		length, o.whyNoSnapshot(), volumestatus.FreezeRemedy))
+	cause := cmp.Or(o.whyNoSnapshot(), "its disk is overloaded")
+	return immovableError(fmt.Sprintf("its writers would be frozen for %s, because %s; %s", length, cause, volumestatus.FreezeRemedy))
 }
 
 // rehearse makes live passes if a source has no snapshots, and predicts the length of the freeze. From the second on, a
@@ -98,7 +98,7 @@ func (o *outgoing) rehearse(ctx context.Context, sources []*source, deliver deli
 				predicted += cost.Reading
 			}
 		}
-		if predicted > maxRehearsal {
+		if o.isNearLimit(predicted) {
 			sent = math.MaxInt64 // asks for another pass, which may have fewer files to read
 		}
 		return sent, err

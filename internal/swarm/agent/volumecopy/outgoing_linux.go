@@ -27,6 +27,8 @@ type outgoing struct {
 	storage *storage
 	sources []*source         // sorted by name
 	tokens  map[string]string // also of the paths inside of the sources
+	// freezeLimit is the time after which a freeze is given up.
+	freezeLimit time.Duration
 	// key begins the keys of its staging directories.
 	key string
 	// snapshots has the staging directories of the latest snapshots, by subvolume.
@@ -46,8 +48,8 @@ type source struct {
 }
 
 // newOutgoing finds the volumes in the parameter tokens of a request. The caller must close the result.
-func (s *Server) newOutgoing(r *http.Request) (_ *outgoing, err error) {
-	o := &outgoing{Server: s}
+func (s *Server) newOutgoing(r *http.Request, freezeLimit time.Duration) (_ *outgoing, err error) {
+	o := &outgoing{Server: s, freezeLimit: freezeLimit}
 	if o.tokens, err = tokensOf(r); err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package volumecopy
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/http"
@@ -169,7 +170,7 @@ func TestInstallStandby_takesOnlyACopyWithAllFiles(t *testing.T) {
 	}
 }
 
-func TestRound_keepsOneSnapshotUntilTheNextRoundIsOverdue(t *testing.T) {
+func TestRound_keepsOneSnapshotWhileItIsUsefulAndThereIsRoom(t *testing.T) {
 	withPair(t, "btrfs", func(t *testing.T, p *pair) {
 		for range 3 {
 			if cost := p.wantRound(101); cost.NoSnapshot != "" {
@@ -183,6 +184,12 @@ func TestRound_keepsOneSnapshotUntilTheNextRoundIsOverdue(t *testing.T) {
 		p.wantSnapshots(0)
 		p.wantRound(1)
 		p.home.startDaemon()
+		p.wantSnapshots(0)
+
+		p.wantRound(1)
+		free, reserve, err := spaceOf(p.home.root)
+		must(t, errors.Join(err, exec.Command("fallocate", "-l", fmt.Sprint(free-reserve/2), p.home.root+"/filler").Run()))
+		time.Sleep(expiryInterval)
 		p.wantSnapshots(0)
 	})
 }
@@ -234,5 +241,24 @@ func TestCopy_leavesAFullDiskWithAStaleListOfContainers(t *testing.T) {
 		}
 		must(t, to.Install(t.Context(), "data", "a"))
 		to.wantContent("current")
+	})
+}
+
+func TestTake_beginsNoFreezeNearItsLimit(t *testing.T) {
+	withPair(t, "ext4", func(t *testing.T, p *pair) {
+		// Reading takes no virtual time, and the wait for the receiver must not count. The writer has no cgroup.
+		for limit, want := range map[time.Duration]string{0: "would be frozen for about 0s, because data", time.Second: "cannot freeze"} {
+			p.home.containers = []string{"db"}
+			o, err := p.home.server.newOutgoing(newRequest(http.MethodPost, "s", opRound, tokensQuery(testStandby().Tokens)), limit)
+			must(t, err)
+			must(t, o.sources[0].workIn(t.TempDir()))
+			_, err = o.take(t.Context(), o.sources, func(_ *source, send func(io.Writer) error) error {
+				return send(writerFunc(func(data []byte) (int, error) {
+					time.Sleep(time.Second)
+					return len(data), nil
+				}))
+			})
+			wantError(t, err, want, false)
+		}
 	})
 }

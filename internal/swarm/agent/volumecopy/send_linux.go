@@ -30,7 +30,7 @@ func (s *Server) sendRound(w http.ResponseWriter, r *http.Request, id string) er
 		return err
 	}
 	defer end()
-	o, err := s.newOutgoing(r)
+	o, err := s.newOutgoing(r, roundFreezeLimit)
 	if err != nil {
 		return err
 	}

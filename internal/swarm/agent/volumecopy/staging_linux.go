@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -37,13 +38,14 @@ type operation struct {
 	done    chan struct{}
 }
 
-// stagedData is a copy of a volume. Only the volume's running operation uses its fields, except dir and expires.
+// stagedData is a copy of a volume. Only the volume's running operation uses its fields, except the first three.
 type stagedData struct {
-	dir      string
-	expires  time.Time
-	attempt  string
-	labels   map[string]string
-	complete bool
+	dir        string
+	expires    time.Time
+	isOptional bool // it only saves work, so it is given up when its disk is nearly full
+	attempt    string
+	labels     map[string]string
+	complete   bool
 	// expendable is localvolume.Pass.Expendable.
 	expendable int64
 }
@@ -139,20 +141,30 @@ func (s *staging) dropAll(prefix string) {
 	s.garbage.Notify()
 }
 
-// keep makes a staging directory that of a further key, for some time.
+// keep keeps a staging directory under a further key, as optional data, for some time.
 func (s *staging) keep(key, dir string, lifetime time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.staged[key] = &stagedData{dir: dir, expires: time.Now().Add(lifetime)}
+	s.staged[key] = &stagedData{dir: dir, expires: time.Now().Add(lifetime), isOptional: true}
 }
 
-// expire makes old data garbage, and reports whether there was any.
+// expire makes garbage of old data, and of optional data on a disk that is nearly full. It reports whether there was any.
 func (s *staging) expire() bool {
+	s.mu.Lock()
+	all := slices.Collect(maps.Values(s.staged))
+	s.mu.Unlock()
+	lacksRoom := map[*stagedData]bool{}
+	for _, data := range all {
+		if data.isOptional {
+			free, reserve, _ := spaceOf(data.dir) // it may be gone with its volume
+			lacksRoom[data] = free <= reserve
+		}
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := len(s.staged)
 	maps.DeleteFunc(s.staged, func(volume string, data *stagedData) bool {
-		return s.running[volume] == nil && time.Now().After(data.expires)
+		return lacksRoom[data] || (s.running[volume] == nil && time.Now().After(data.expires))
 	})
 	return len(s.staged) < before
 }
