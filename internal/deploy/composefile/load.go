@@ -16,6 +16,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // Options say what to read. What they leave out is found as Compose finds it.
@@ -87,6 +89,9 @@ func load(ctx context.Context, o Options) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkCurrent(details.WorkingDir); err != nil {
+		return nil, err
+	}
 	profiles := o.Profiles
 	if len(profiles) == 0 {
 		profiles = strings.Split(strings.ReplaceAll(found.Environment[consts.ComposeProfiles], " ", ""), ",")
@@ -111,6 +116,19 @@ func load(ctx context.Context, o Options) (*Project, error) {
 	}
 	p.ComposeFiles = found.ConfigPaths
 	return p, errors.Join(p.checkKeys(), p.readSettings(), p.eachContainer(p.resolveFiles))
+}
+
+// checkCurrent refuses a project in or below a localvolume.OlderPath. A shell stays in its directory when a node renames
+// that, and goes on showing the former path.
+func checkCurrent(project string) error {
+	for dir := project; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if !localvolume.OlderSince(dir).IsZero() {
+			current := strings.TrimSuffix(dir, filepath.Ext(dir)) + strings.TrimPrefix(project, dir)
+			return fmt.Errorf("the project is in %s, an older copy that a move, a failover or an import has set aside; "+
+				"run cd %s for the current one, or rename the copy to deploy it", dir, current)
+		}
+	}
+	return nil
 }
 
 // ErrNoProject says that there is no Compose file to read.

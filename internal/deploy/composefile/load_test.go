@@ -238,3 +238,21 @@ func TestLoad_namesInvisibleCharactersThatBreakYAML(t *testing.T) {
 	wantError(t, files{"compose.yaml": "services:\n\tweb: {image: a}"}, "line 2 is indented with a tab")
 	wantError(t, files{"compose.yaml": "services:\n  web:\n    image:\u00a0a\n    user: b"}, "line 3 has a no-break space")
 }
+
+func TestLoad_refusesAFolderThatWasSetAside(t *testing.T) {
+	const compose = "services: {web: {image: nginx}}"
+	for _, below := range []string{".", "docker"} {
+		dir := filepath.Join(composetest.Write(t, files{"shop.older-one/" + below + "/compose.yaml": compose}), "shop.older-one")
+		t.Chdir(filepath.Join(dir, below))
+		if _, err := composefile.Load(t.Context(), composefile.Options{}); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(os.Rename(dir, dir+".older-20270101-093502"), os.Mkdir(dir, 0o750)); err != nil {
+			t.Fatal(err)
+		}
+		_, err := composefile.Load(t.Context(), composefile.Options{})
+		if err == nil || !strings.Contains(err.Error(), filepath.Join(dir, below)+" for the current") {
+			t.Errorf("in %s: got %v, want a refusal that names the current folder", below, err)
+		}
+	}
+}
