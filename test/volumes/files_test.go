@@ -115,9 +115,14 @@ func TestFiles_reachTheHomeThroughAnyManager(t *testing.T) {
 		must(t, contains(s.n2.send(t, http.MethodPost, "/services/create", body), "201"))
 		s.wantNote(t, "dir.1", "")
 		s.waitForCopies(t, dir, "n1 current")
+		eventually(t, func() error { // a move checks its target only once the record has the token
+			out, _ := s.trySkepVolume("move", dir, "n2")
+			return contains(out, "does not meet the constraints")
+		})
 		must(t, os.Remove(dir))
-		s.update(t, "dir", "--force")
-		eventually(t, func() error { return contains(s.docker(t, "service", "ps", "--no-trunc", "dir"), "give-up "+dir) })
+		s.wantRefusedUpdate(t, "dir", dir)
+		s.update(t, "dir", "--replicas", "0")
+		eventually(t, func() error { return contains(s.skepVolume(t, "ls"), "give-up "+dir) })
 		if _, err := os.Stat(dir); err == nil {
 			t.Error("the directory was created again")
 		}

@@ -29,6 +29,21 @@ func waitForToken(t *testing.T, n *node, volume string) string {
 	return file
 }
 
+// wantRefusedUpdate updates a service after its data has vanished. The node rejects the new task, or, if the leader
+// notices the loss first, the task waits.
+func (s *swarm) wantRefusedUpdate(t *testing.T, service, volume string) {
+	t.Helper()
+	s.update(t, service, "--force")
+	eventually(t, func() error {
+		tasks := s.docker(t, "service", "ps", "--no-trunc", service)
+		if contains(tasks, volume+", which has vanished") == nil {
+			return nil
+		}
+		return contains(tasks, "refusing to mount the volume "+volume, "see skep volume ls")
+	})
+	eventually(t, func() error { return contains(s.skepVolume(t, "ls"), volume+": the data has vanished") })
+}
+
 func TestToken_tellsTheDataFromItsName(t *testing.T) {
 	t.Parallel()
 	s := newSwarm(t, "worker", "--engine-api", "read")
@@ -69,10 +84,7 @@ func TestToken_tellsTheDataFromItsName(t *testing.T) {
 		s.create(t, "files", dir+",type=bind", "--label", "skep.volume-policy=wait")
 		s.running(t, "files.1")
 		must(t, errors.Join(os.Rename(disk+"/db", disk+"/old"), os.Mkdir(disk+"/db", 0o755)))
-		s.update(t, "files", "--force")
-		eventually(t, func() error {
-			return contains(s.docker(t, "service", "ps", "--no-trunc", "files"), "refusing to mount the volume "+dir, "see skep volume ls")
-		})
+		s.wantRefusedUpdate(t, "files", dir)
 	})
 	step(t, "a volume that is removed and made again at once", func(t *testing.T) {
 		s.update(t, "db", "--replicas", "0")
