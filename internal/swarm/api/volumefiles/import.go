@@ -20,7 +20,6 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -104,7 +103,7 @@ func (s Router) importTarget(
 	if err != nil {
 		return nil, to, err
 	}
-	if wanted = cmp.Or(wanted, chooseNode(view, records, names)); wanted == "" {
+	if wanted = cmp.Or(wanted, volumes.ImportTarget(view, records...)); wanted == "" {
 		return nil, to, refuse(names[0], "no node can run its services; choose one with --node")
 	}
 	n, err := volumes.FindNode(view, wanted)
@@ -141,23 +140,4 @@ func checkImport(view *store.View, records []*localvolume.Record, to *swarmv1.No
 		err = cmp.Or(err, volumes.CheckIdle(view, r, ""))
 	}
 	return err
-}
-
-// chooseNode returns the ID of the one home of some volumes if that is up, or else of a node that suits their services,
-// or "". Several imports into a new swarm go to the same node, because one service may need them all.
-func chooseNode(view *store.View, records []*localvolume.Record, names []string) string {
-	r := records[0]
-	isApart := slices.ContainsFunc(records, func(other *localvolume.Record) bool { return other.Node.ID != r.Node.ID })
-	if !isApart && !tasks.NodeDown(view.Nodes.Get(r.Node.ID)) {
-		return r.Node.ID
-	}
-	linked := volumes.Link(view, skeplabel.Linked{}, names...)
-	for _, id := range append([]string{linked.Home, volumes.Namesake(view, r.Node).GetId()}, linked.Suitable...) {
-		n := view.Nodes.Get(id)
-		takesTasks := !tasks.NodeDown(n) && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
-		if takesTasks && volumes.CopiesLive(n) && slices.Contains(linked.Suitable, id) {
-			return id
-		}
-	}
-	return ""
 }

@@ -47,6 +47,27 @@ func Link(v *store.View, planned skeplabel.Linked, names ...string) Linked {
 	return linked
 }
 
+// ImportTarget returns the ID of the one home of some volumes if that is up, or else of a node that suits their services,
+// or "". Several imports into a new swarm go to the same node, because one service may need them all.
+func ImportTarget(v *store.View, records ...*localvolume.Record) string {
+	home, names := records[0].Node, NamesOf(records)
+	isApart := slices.ContainsFunc(records, func(r *localvolume.Record) bool { return r.Node.ID != home.ID })
+	if !isApart && !tasks.NodeDown(v.Nodes.Get(home.ID)) {
+		return home.ID
+	}
+	linked := Link(v, skeplabel.Linked{}, names...)
+	for _, id := range append([]string{linked.Home, Namesake(v, home).GetId()}, linked.Suitable...) {
+		n := v.Nodes.Get(id)
+		takesTasks := !tasks.NodeDown(n) && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
+		isLacking := func(name string) bool { return !slices.Contains(names, name) && isAbsentFrom(Get(v, name), id) }
+		suits := slices.Contains(linked.Suitable, id) && !slices.ContainsFunc(linked.Names, isLacking)
+		if takesTasks && CopiesLive(n) && suits {
+			return id
+		}
+	}
+	return ""
+}
+
 // Apart returns the volumes with another home than that of r which the users of r need together with it.
 func Apart(v *store.View, settings localvolume.Settings, r *localvolume.Record, users []*User) (all []volumestatus.Apart) {
 	for _, u := range users {

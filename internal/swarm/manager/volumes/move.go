@@ -155,14 +155,19 @@ func (g *Group) checkConstraints(n *swarmv1.Node) error {
 	return nil
 }
 
+// isAbsentFrom reports whether a node lacks data that has no home, such as a path of the machines. r may be nil.
+func isAbsentFrom(r *localvolume.Record, nodeID string) bool {
+	hasNoHome := r != nil && (r.State == localvolume.Shared || r.PerNode)
+	return hasNoHome && !slices.Contains(r.Candidates, nodeID)
+}
+
 // checkMounts returns an error if a follower mounts something without a home that a node lacks.
 func (g *Group) checkMounts(n *swarmv1.Node) error {
 	target := localvolume.NodeOf(n)
 	for _, s := range g.required {
 		for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
 			r, _ := RecordFor(g.view, m)
-			restricts := r != nil && (r.State == localvolume.Shared || r.PerNode)
-			if restricts && !slices.Contains(r.Candidates, target.ID) {
+			if isAbsentFrom(r, target.ID) {
 				return unmet("node %s lacks %s, which service %s mounts; provide it there first", target, r.Name, nameOf(s))
 			}
 		}

@@ -14,7 +14,7 @@ import (
 func (u *User) ListsPath() bool { return u.Mount.IsDataPath && u.Mount.NeedsHome }
 
 // IsFilledByMachine reports whether the users of a data path only read it. A person or a program of the home's machine
-// fills such a path, and may delete it and make it again. So whatever the home has at the path is the current data.
+// fills such a path, and may delete it and make it again. So any files that the home has there are the current data.
 func IsFilledByMachine(users []*User) bool {
 	writes := func(u *User) bool { return u.Mount.WritesAtHome() }
 	return slices.ContainsFunc(users, (*User).ListsPath) && !slices.ContainsFunc(users, writes)

@@ -46,10 +46,16 @@ func WaysOut(v *store.View, suits func(*swarmv1.Node) bool, records ...*localvol
 	}
 	a.addLostWith(r)
 	a.offerFailovers()
-	if !slices.ContainsFunc(a.records, func(r *localvolume.Record) bool { return CheckIdle(v, r, "") != nil }) {
+	var obstacle error
+	for _, lost := range a.records {
+		obstacle = cmp.Or(obstacle, CheckIdle(v, lost, ""))
+	}
+	if obstacle == nil {
 		a.offerOlderCopy()
 		a.offerImport()
 		a.offer(volumestatus.GiveUp, "start without the data", strings.Join(NamesOf(a.records), " "))
+	} else if r.State == localvolume.Missing { // the tasks of a node that is down end without a user
+		a.offer(volumestatus.Repair, fmt.Sprintf("prepare to restore it or to start without it (%v)", obstacle))
 	}
 	return a.ways
 }
@@ -169,14 +175,11 @@ func (a *advice) offerOlderCopy() {
 	}
 }
 
-// offerImport leaves the choice of the node to the import, unless no node could run the owner of the data.
+// offerImport leaves the choice of the node to the import, unless that would find none.
 func (a *advice) offerImport() {
-	flags, owner := " -i FILE --node NODE", a.view.Services.ByName(a.records[0].Owner)
-	for n := range a.view.Nodes.All() {
-		isActive := !tasks.NodeDown(n) && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
-		if isActive && CopiesLive(n) && MeetsConstraints(owner.GetSpec().GetTask(), n) {
-			flags = " -i FILE"
-		}
+	flags := " -i FILE"
+	if ImportTarget(a.view, a.records...) == "" {
+		flags += " --node NODE"
 	}
 	a.offer(volumestatus.Import, "go back to a backup", a.arguments(NamesOf(a.records), flags)...)
 }

@@ -46,7 +46,7 @@ const (
 	maxConcurrentMoves = 4
 	// recheckInterval is the time between questions about a volume that waits for something on a node.
 	recheckInterval = 2 * time.Second
-	// refillInterval is the time between questions about a path that its machine may make again, which causes no event.
+	// refillInterval is the time between questions about data that may appear or be replaced without an event.
 	refillInterval = 10 * time.Second
 	// maxConcurrentChecks is how many records are reconciled at a time.
 	maxConcurrentChecks = 16
@@ -187,7 +187,9 @@ func (c *Controller) reconcileAll(ctx context.Context, view *store.View, due []*
 			changes = append(changes, change{v.name, old, next})
 		case v.incomplete.Load(), v.hasWaitingTask(): // no event says that a disk was mounted
 			checks[v.name] = check{v.inputs, time.Now().Add(recheckInterval)}
-		case volumes.IsFilledByMachine(v.users), next != nil && next.NeverHadHome(): // moves depend on its Candidates
+		case volumes.IsFilledByMachine(v.users),
+			next != nil && next.State == localvolume.Missing, // its standby waits for the disk, even if no task does
+			next != nil && next.NeverHadHome():               // moves depend on its Candidates
 			checks[v.name] = check{v.inputs, time.Now().Add(refillInterval)}
 		default:
 			checks[v.name] = check{inputs: v.inputs}

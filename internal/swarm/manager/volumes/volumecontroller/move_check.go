@@ -66,7 +66,7 @@ func (m *mover) checkSource(ctx context.Context, r *localvolume.Record, limit in
 func (m *mover) checkToken(ctx context.Context, r *localvolume.Record) error {
 	found, err := m.cfg.Engines.Inspect(ctx, m.from.ID, r.Name)
 	if err == nil && !r.Matches(found) {
-		if found.Exists && volumes.IsFilledByMachine(volumes.Users(m.cfg.Store.View())[r.Name]) {
+		if found.Exists && isRefilled(ctx, m.cfg.Engines, r, volumes.Users(m.cfg.Store.View())[r.Name]) {
 			return nil
 		}
 		return fmt.Errorf("volume %s has vanished from %s", r.Name, m.from)

@@ -153,3 +153,69 @@ func TestDataPath_thatWasGivenUpIsCreatedAtTheHomeOfItsStack(t *testing.T) {
 		}
 	})
 }
+
+// unmount leaves an empty mount point in place of directory on n1, until mount is called.
+func (s *swarm) unmount() (mount func()) {
+	content, token := s.content("n1", directory), s.record(directory).Token
+	s.engines.change("n1", func(d *disk) { d.volumes[directory], d.tokens[directory] = "", "mount point" })
+	return func() {
+		s.engines.change("n1", func(d *disk) { d.volumes[directory], d.tokens[directory] = content, token })
+	}
+}
+
+func TestDataPath_withoutWritersKeepsItsStandbyWhileItsDiskIsMissing(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.fill("n1", directory, "themes")
+		s.database("n1", mounting(directory+":ro"), withStandby(), listingPaths(directory))
+		s.unmount()
+		s.pass(5 * time.Minute)
+		s.wantPath(directory, localvolume.Missing, "n1")
+		s.setUp("n1", false)
+		s.pass(settleTime)
+		if err := s.failOver(); err != nil {
+			s.Fatal(err)
+		}
+		s.wantContent("n2", directory, "themes")
+	})
+}
+
+func TestDataPath_withoutWritersMovesEmptyOnlyAfterUse(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.fill("n1", directory, "themes")
+		s.database("n1", mounting(directory+":ro"), waiting(), listingPaths(directory))
+		s.resign() // so that the move finds the mount point first
+		s.unmount()
+		s.move("data", "n2")
+		s.lead()
+		s.wantRunning("db", "n1")
+		s.wantFailure("vanished")
+		s.use(directory, "n1")
+		s.move("data", "n2")
+		s.wantRunning("db", "n2")
+	})
+}
+
+func TestUpdate_withVanishedDataSparesTheRunningTask(t *testing.T) {
+	for _, isNoticedBefore := range []bool{false, true} {
+		inSwarm(t, func(s *swarm) {
+			s.fill("n1", directory, "pictures")
+			s.database("n1", mounting(directory), waiting())
+			old, mount := s.wanted("db")[0].GetId(), s.unmount()
+			if isNoticedBefore {
+				s.resign()
+				s.lead()
+				s.wantPath(directory, localvolume.Missing, "n1")
+			}
+			s.deploy("db", mounting("data", directory), waiting(), func(spec *swarmv1.ServiceSpec) { spec.Task.ForceUpdate++ })
+			s.wantPath(directory, localvolume.Missing, "n1")
+			if state := s.store.View().Tasks.Get(old).GetStatus().GetState(); state != swarmv1.TaskState_RUNNING {
+				s.Errorf("noticed before: %t; the old task is %v", isNoticedBefore, state)
+			}
+			if ways := volumes.WaysOut(s.store.View(), nil, s.record(directory)).String(); !strings.Contains(ways, "scale db=0") {
+				s.Errorf("the ways out do not say what prevents a restore: %s", ways)
+			}
+			mount()
+			s.wantPath(directory, localvolume.Placed, "n1")
+		})
+	}
+}

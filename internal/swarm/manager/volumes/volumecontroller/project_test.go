@@ -76,3 +76,18 @@ func TestWaysOut_ignoreWhatARemovedServiceHasLeft(t *testing.T) {
 		s.wantWaiting("db", "skep volume failover --stack shop", "skep volume give-up data")
 	})
 }
+
+func TestImportTarget_hasTheMachinePathsOfTheServices(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.fill("n1", directory, "films")
+		s.fill("n3", directory, "films")
+		s.database("n1", mounting(directory+":ro"), labeled(string(skeplabel.MachinePaths), `["`+directory+`"]`))
+		s.setUp("n1", false)
+		s.wantWaysOut("import data -i FILE", "give-up data")
+		if got := volumes.ImportTarget(s.store.View(), s.record("data")); got != "n3" {
+			s.Errorf("the import goes to %q, want n3", got)
+		}
+		s.setUp("n3", false)
+		s.wantWaysOut("import data -i FILE --node NODE", "give-up data")
+	})
+}

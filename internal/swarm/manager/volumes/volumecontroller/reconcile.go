@@ -140,7 +140,7 @@ func (v *volume) checkHome(ctx context.Context, r *localvolume.Record) {
 	case a.reach != answered:
 	case a.Exists && !a.KeepsData:
 		*r = localvolume.Record{Name: v.name, State: localvolume.New} // a user has put network storage in its place
-	case a.Token != "" && a.Token != r.Token && volumes.IsFilledByMachine(v.users):
+	case a.Token != "" && a.Token != r.Token && isRefilled(ctx, v.engines, r, v.users):
 		r.State, r.Created, r.Token = localvolume.Placed, true, a.Token
 	case r.State == localvolume.Missing:
 		// Only the same data counts. A volume that was created again may be half restored.
@@ -157,6 +157,18 @@ func (v *volume) checkHome(ctx context.Context, r *localvolume.Record) {
 	default:
 		v.incomplete.Store(true) // docker volume rm may be about to report its removal
 	}
+}
+
+// isRefilled reports whether a path with a new token counts as the current data. An empty directory does not, because it
+// may be the mount point of a missing disk.
+func isRefilled(ctx context.Context, engines localvolume.Engines, r *localvolume.Record, users []*volumes.User) bool {
+	if !volumes.IsFilledByMachine(users) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, questionTimeout)
+	defer cancel()
+	isEmpty, err := engines.IsEmpty(ctx, r.Node.ID, r.Name)
+	return err == nil && !isEmpty
 }
 
 // checkClaim is for a home that is not known to have the volume yet. If its tasks have ended before their start, the
