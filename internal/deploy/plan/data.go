@@ -74,7 +74,7 @@ func (p *planner) draftServices() (services []*draft) {
 	return services
 }
 
-// planData writes into the wanted services what keeps them with their data, and lists that data.
+// planData adds the settings that keep the wanted services with their data, and lists that data.
 func (p *planner) planData() {
 	services := p.draftServices()
 	for _, text := range p.have.Homes.Refusals {

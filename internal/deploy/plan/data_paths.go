@@ -26,8 +26,8 @@ func (p *planner) addPathSettings(service *draft) {
 
 // keepPathSettings keeps what earlier deploys have added for the paths of a service.
 //
-// A mount goes on creating its directory, because any change of a mount would restart the service. The lists of paths
-// stay if the managers do not look at the paths again, which they do only for an admin.
+// A mount goes on creating its directory, because any change of a mount would restart the service. The managers renew
+// the lists of paths only in an admin's deploy, so other deploys keep them.
 func (p *planner) keepPathSettings(service *draft) {
 	isAskedAgain := p.have.ChoosesHomes() && p.have.User.IsAdmin()
 	for _, b := range service.Binds {

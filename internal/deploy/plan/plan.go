@@ -92,14 +92,6 @@ type State struct {
 	History *history.History
 }
 
-// ChoosesHomes reports whether all managers can answer a [HomesRequest], and follow the labels that the answer asks for.
-func (s *State) ChoosesHomes() bool {
-	isTooOld := func(n swarm.Node) bool {
-		return n.ManagerStatus != nil && !extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).StackData
-	}
-	return s.LikeCompose && !slices.ContainsFunc(s.NodeList, isTooOld)
-}
-
 // planner collects a plan, and the reasons why it cannot be carried out.
 type planner struct {
 	*Plan

@@ -6,7 +6,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
@@ -35,9 +34,9 @@ func (p *planner) checkRenamed(leftover swarm.Service) {
 
 // writtenAlone returns the volumes of which the first replica of a service is the sole writer, if there is a replica.
 func (p *planner) writtenAlone(spec swarm.ServiceSpec) (names []string) {
-	stored, _ := p.stored(spec) // planService has reported the error
-	for _, m := range localvolume.MountsOfSlot(&swarmv1.Service{Spec: stored}, 1) {
-		if m.SoleWriter() && stored.GetReplicated().GetReplicas() > 0 {
+	s := p.storedService(spec)
+	for _, m := range localvolume.MountsOfSlot(s, 1) {
+		if m.SoleWriter() && s.GetSpec().GetReplicated().GetReplicas() > 0 {
 			names = append(names, m.Name)
 		}
 	}

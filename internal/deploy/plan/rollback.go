@@ -48,7 +48,7 @@ func NewRollback(name string, release *history.Release, have *State) (*Plan, err
 	return p.Plan, errors.Join(p.problems...)
 }
 
-// restore adapts a recorded service to what does not go back. versions is history.Release.Versions.
+// restore adapts a recorded service to the state that a rollback keeps. versions is history.Release.Versions.
 func (p *planner) restore(service *draft, versions map[string]uint64) {
 	for _, c := range referencesOf(service.Spec) {
 		p.restoreContent(service, c, versions[c.ID])

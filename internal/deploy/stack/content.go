@@ -21,7 +21,7 @@ const (
 	Config Kind = "config"
 )
 
-// limit returns the least number of bytes that managers refuse.
+// limit returns the size in bytes from which managers refuse the content.
 func (k Kind) limit() int {
 	if k == Secret {
 		return validate.MaxSecretSize

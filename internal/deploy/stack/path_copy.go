@@ -37,7 +37,7 @@ type mountedFile struct {
 	key  projectpath.Key
 	kind Kind
 	data []byte
-	// isPrivate is set if the user has closed the file to others.
+	// isPrivate is set if the user has made the file unreadable for others.
 	isPrivate bool
 }
 

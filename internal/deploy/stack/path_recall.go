@@ -107,8 +107,8 @@ func (t *translator) warnOfIgnoredPlace(key projectpath.Key) {
 	}
 }
 
-// followProject gives a path its place in this folder if its data is there now. The node tells that of a directory that
-// was moved or renamed. Of a copy, the user tells it with skep volume use, while no task uses the former place.
+// followProject gives a path its place in this folder if its data is there now. The node recognizes a directory that was
+// moved or renamed. A copy counts only after skep volume use, and only while no task uses the former place.
 func (t *translator) followProject() {
 	for key, place := range t.before.Places {
 		here := t.target.Here.Place(t.stack.Name, key)

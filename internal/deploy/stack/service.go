@@ -16,7 +16,6 @@ import (
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/docker/apiversion"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -120,11 +119,8 @@ func (w *workload) service() *Service {
 // addStackLabels gives a service the labels of x-skep, if its data can have a home. That includes a service without
 // mounts, because its image may declare a volume. The service's own labels have priority.
 func (w *workload) addStackLabels() {
-	isOldManager := func(n swarm.Node) bool {
-		return n.ManagerStatus != nil && !extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).StackData
-	}
 	for label, value := range w.project.StackLabels {
-		if !w.target.LikeCompose || slices.ContainsFunc(w.target.NodeList, isOldManager) {
+		if !w.target.ChoosesHomes() {
 			w.translator.refuse("this needs skep on all managers, in a version that knows it; upgrade them first", composefile.SettingsKey)
 		}
 		if w.hasPlaces() && w.spec.Labels[skeplabel.VolumePolicy] != string(skeplabel.VolumeLeave) {

@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -110,6 +111,14 @@ type Target struct {
 	MovedFrom map[string]string
 	// GitError is set if the project is in a repository that Git cannot read.
 	GitError error
+}
+
+// ChoosesHomes reports whether all managers can plan the home of a stack, and know the labels for its data.
+func (t *Target) ChoosesHomes() bool {
+	isTooOld := func(n swarm.Node) bool {
+		return n.ManagerStatus != nil && !extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).StackData
+	}
+	return t.LikeCompose && !slices.ContainsFunc(t.NodeList, isTooOld)
 }
 
 // translator collects a stack, and the refusals on the way.

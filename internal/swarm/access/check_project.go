@@ -29,7 +29,7 @@ func (u *User) checkBinds(spec *swarmv1.ServiceSpec, facts Facts) error {
 				"With `skep user add --project-mounts`, a service may keep paths such as ./data as an admin's skep deploy "+
 				"has mounted them", mountsPath, m.GetSource())
 		}
-		isInside := func(other *swarmv1.Mount) bool { return strings.HasPrefix(other.GetSource(), m.GetSource()+"/") }
+		isInside := func(other *swarmv1.Mount) bool { return localvolume.IsInside(other.GetSource(), m.GetSource()) }
 		if !m.GetReadonly() && slices.ContainsFunc(bindsOf(facts.Specs...), isInside) {
 			return u.deny("write to %s: a service mounts a path in it, which a symbolic link could lead out of the project; "+
 				"ask an admin", m.GetSource())

@@ -36,8 +36,8 @@ func (p *planner) chooseHomes() {
 	}
 }
 
-// isPreferred reports whether a node can take new data, or has a path of the machines that is mounted with it.
-// If a user has prepared a directory, it must have that too.
+// isPreferred reports whether a node suits a volume or path that has no home. The node must have no older copy, and be
+// able to take an upload. If the path exists on any node, it must exist on this one.
 func (p *planner) isPreferred(name string, n *swarmv1.Node) bool {
 	if slices.Contains(p.lacking[name], localvolume.NodeOf(n)) {
 		return false

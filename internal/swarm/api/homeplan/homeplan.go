@@ -1,4 +1,4 @@
-// Package homeplan tells a deploy where the data of its stack will be. The package is PURE.
+// Package homeplan computes where the data of a stack will be after a deploy. The package is PURE.
 //
 // [Plan] has these steps:
 //
@@ -105,7 +105,7 @@ func (p *planner) collectData() {
 	}
 }
 
-// addHome adds data that no record has to the result. A directory that its home lacks is created by the first task.
+// addHome adds the home of unrecorded data to the result. If the home lacks a directory, the first task creates it.
 func (p *planner) addHome(d *dataItem) {
 	if d.isRecorded() {
 		return

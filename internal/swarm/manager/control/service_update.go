@@ -141,7 +141,7 @@ func (s *Server) replaceSpec(tx *store.Tx, service *swarmv1.Service, spec *swarm
 	if err := validate.ClusterMounts(service.GetSpec(), spec); err != nil {
 		return err
 	}
-	// A pin is never stored. Its client would take the later removal for the change of another client, and fail.
+	// Drop a pin at once. If the leader dropped it later, the client would see a concurrent change, and fail.
 	spec, err := volumes.Unpin(tx, s.volumes, copySpec(spec))
 	view := tx.View
 	if err := cmp.Or(err, resolveNetworks(view, spec)); err != nil {

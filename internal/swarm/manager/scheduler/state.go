@@ -62,7 +62,7 @@ type specKey struct {
 	service string
 	version uint64
 	spec    string // the encoded spec; set only for tasks without a spec version
-	// constraints is their number. The leader drops a pin without a new version; see volumes.Unpinned.
+	// constraints counts the constraints, because the leader drops a pin without a new version; see volumes.Unpinned.
 	constraints int
 }
 

@@ -15,7 +15,7 @@ import (
 
 // Bundle is data that must have one home: tasks mount it together, or it has paths of a stack that contain each other.
 type Bundle struct {
-	// Stack is the stack at whose home the data belongs, or empty for data that stands apart.
+	// Stack is set if the data belongs at the home of that stack; see localvolume.HomeStack.
 	Stack string
 	// Home is the ID of a node that has a part of the data or is about to, or empty.
 	Home string
@@ -68,7 +68,7 @@ func Bundles(
 	return withUnmountedPaths(v, all)
 }
 
-// withUnmountedPaths adds the home of a stack that so far has it only in the record of a path. A deploy records its
+// withUnmountedPaths adds the homes of stacks that have a recorded path, but mount no data yet. A deploy records its
 // paths before it gives them to services. Such a record may also be left from an earlier deploy, so mounted data
 // overrules it.
 func withUnmountedPaths(v *store.View, all []*Bundle) []*Bundle {

@@ -10,7 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-// StackHomes says where the data is that belongs at the one home of a stack; see localvolume.HomeStack.
+// StackHomes lists the nodes with the data that a stack should have at one home; see localvolume.HomeStack.
 type StackHomes struct {
 	Records []*localvolume.Record
 	// Homes has the hostnames of the nodes with that data, sorted.

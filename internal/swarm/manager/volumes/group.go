@@ -130,8 +130,7 @@ func (g *Group) stack() (name string) {
 	return name
 }
 
-// homeStack returns the stack at whose one home a volume belongs, or "". A stack does not get the data of another owner
-// by mounting it.
+// homeStack returns the stack that keeps a volume at its home, or "". Mounting the data of another owner does not count.
 func (in scope) homeStack(r *localvolume.Record) string {
 	for _, u := range in.users[r.Name] {
 		stack := localvolume.HomeStack(u.Service, u.Mount)

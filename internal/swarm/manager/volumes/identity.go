@@ -54,5 +54,5 @@ func SetStack(tx *store.Tx, name, stack string) error {
 // MayGetHome reports whether a deploy may choose the home in a record, which may be nil. That includes a home that an
 // earlier deploy has reserved, if no task was ever assigned to it.
 func MayGetHome(r *localvolume.Record) bool {
-	return r == nil || r.NeverHadHome() || r.State == localvolume.GivenUp || (r.Reserved && !r.Created && r.Claimant == "")
+	return r == nil || r.NeverHadHome() || r.State == localvolume.GivenUp || isOnlyReserved(r)
 }

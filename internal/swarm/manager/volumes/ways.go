@@ -17,7 +17,7 @@ import (
 // WaysOut returns what a user can do about data that a task cannot get, the least lossy first. It offers a command
 // only if the managers' checks for that command pass now. Tasks, lists, the doctor and the UI all show this result.
 //
-// The first record tells what is wrong. If its data is at hand, the only way out is a move of all records to one node
+// The first record determines the problem. If its data is available, the only way out is a move of all records to one node
 // that suits the task. suits may be nil.
 func WaysOut(v *store.View, suits func(*swarmv1.Node) bool, records ...*localvolume.Record) volumestatus.Ways {
 	r, a := records[0], newAdvice(v, records)
@@ -64,7 +64,7 @@ func WaysOut(v *store.View, suits func(*swarmv1.Node) bool, records ...*localvol
 type advice struct {
 	view    *store.View
 	records []*localvolume.Record
-	// ofStack has all data in use with a home of the stack that the first record belongs to.
+	// ofStack has the records of the first record's stack that are in use and have a home.
 	ofStack []*localvolume.Record
 	ways    volumestatus.Ways
 }
@@ -74,7 +74,7 @@ func newAdvice(v *store.View, records []*localvolume.Record) *advice {
 	if stack := records[0].Stack; stack != "" {
 		isOther := func(r *localvolume.Record) bool { return r.Stack != stack || r.Node.ID == "" }
 		a.ofStack = slices.DeleteFunc(slices.Collect(All(v)), isOther)
-		// What removed services and earlier deploys have left keeps no task waiting, and has no standby.
+		// Leave out the data of removed services and earlier deploys: no task waits for it, and it has no standby.
 		users := Users(v)
 		isUnused := func(r *localvolume.Record) bool { return len(users[r.Name]) == 0 }
 		if used := slices.DeleteFunc(slices.Clone(records), isUnused); len(used) > 0 {

@@ -45,7 +45,7 @@ func (p Present) Restore(recorded *swarmv1.ServiceSpec) *swarmv1.ServiceSpec {
 	return s.GetSpec()
 }
 
-// Notes tells a user which constraints of a recorded spec Restore has left out.
+// Notes returns a sentence for each constraint of a recorded spec that Restore has left out.
 func Notes(recorded, restored *swarmv1.ServiceSpec) (notes []string) {
 	for _, c := range constraint.Expressions(recorded.GetTask()) {
 		if !slices.Contains(constraint.Expressions(restored.GetTask()), c) {

@@ -15,7 +15,7 @@ import (
 //
 // Call it before the targets' container stops. Docker Engine then lists all entries with the container's address, and
 // deletes each by the client's port. If the client has used that port again meanwhile, the engine deletes the entry of
-// the new connection to another target, whose response never arrives. The entry's ID does not prevent that: it is a
+// the new connection to another target, and the response never arrives. The entry's ID does not prevent that: it is a
 // hash of the tuple and of a memory address, which the kernel reuses at once.
 func ForgetClosed(ctx context.Context, targets []netip.AddrPort) error {
 	conn, err := conntrack.Dial(nil)

@@ -36,7 +36,7 @@ func (v *volume) describeInputs(r *localvolume.Record) string {
 			text = fmt.Appendln(text, t.GetId(), tasks.Wanted(t), tasks.Occupies(t), volumes.HasStarted(t))
 		}
 	}
-	if r != nil { // that depends on other records too
+	if r != nil { // isFormerPath depends on other records too
 		text = fmt.Appendln(text, v.isFormerPath(r))
 	}
 	isSettled := r != nil && r.Node.ID != "" && !r.Unverified && len(r.Copies) == 0

@@ -37,7 +37,8 @@ func (c *Controller) dropPins(ctx context.Context) {
 	}
 }
 
-// unpinned records no home: a path that only an earlier spec mounts may be gone. After a rollback, the nodes are asked.
+// unpinned returns a spec without its pin. It records no home, because a path that only an earlier spec mounts may be
+// gone. After a rollback, the nodes are asked.
 func (c *Controller) unpinned(v *store.View, spec *swarmv1.ServiceSpec) *swarmv1.ServiceSpec {
 	spec, _ = volumes.Unpinned(v, c.cfg.Settings, spec)
 	return spec
@@ -53,7 +54,7 @@ func (c *Controller) unpinService(tx *store.Tx, id string) (err error) {
 	s.Spec, err = volumes.Unpin(tx, c.cfg.Settings, old.GetSpec())
 	s.PreviousSpec = c.unpinned(tx.View, old.GetPreviousSpec())
 	for _, t := range slices.Collect(tx.Tasks.ByService(id)) {
-		if tasks.Active(t) && !tasks.Prepared(t) { // constraints mean nothing to the others
+		if tasks.Active(t) && !tasks.Prepared(t) { // constraints no longer affect the other tasks
 			spec := c.unpinned(tx.View, &swarmv1.ServiceSpec{Annotations: t.GetServiceAnnotations(), Task: t.GetSpec(), Mode: s.Spec.Mode})
 			t = store.Copy(t)
 			t.ServiceAnnotations, t.Spec = spec.GetAnnotations(), spec.GetTask()
