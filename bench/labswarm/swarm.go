@@ -37,6 +37,8 @@ type Node struct {
 	Engine   *client.Client
 	API      *client.Client // of skep daemon, or Engine in Docker's swarm mode; set by Form
 	StateDir string         // removed by StopDaemons
+
+	skep *process.Process
 }
 
 // Config configures a Swarm.
@@ -132,6 +134,7 @@ func (s *Swarm) startSkep(ctx context.Context, n *Node) error {
 	if err != nil {
 		return err
 	}
+	n.skep = daemon
 	if n.API, err = client.New(client.WithHost(host)); err != nil {
 		return err
 	}
@@ -139,6 +142,12 @@ func (s *Swarm) startSkep(ctx context.Context, n *Node) error {
 		_, err := n.API.Ping(ctx, client.PingOptions{})
 		return err
 	})
+}
+
+// RestartSkep stops the skep of a node, starts it again, and waits until it answers.
+func (s *Swarm) RestartSkep(ctx context.Context, n *Node) error {
+	n.skep.Stop()
+	return s.startSkep(ctx, n)
 }
 
 // join adds a node to the swarm. The first node creates the swarm.

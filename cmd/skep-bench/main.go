@@ -23,6 +23,7 @@ import (
 	"github.com/skep/skep/bench/relay"
 	"github.com/skep/skep/bench/scenario"
 	"github.com/skep/skep/bench/services"
+	"github.com/skep/skep/bench/standby"
 	"github.com/skep/skep/bench/ui"
 	"github.com/skep/skep/bench/update"
 	"github.com/skep/skep/bench/virtualengine"
@@ -44,6 +45,7 @@ func commands() []command {
 		{"images", images.New, "copying an image to other nodes without a registry"},
 		{"volumes", volumes.New, "skep volume move, beside tar"},
 		{"copies", copies.New, "the freeze of a standby beside rsync, and the downtime of a move"},
+		{"standby", standby.New, "the standby of a busy PostgreSQL, beside btrfs send and rsync"},
 		{"network", network.New, "paths to a container, and what networks cost a node"},
 		{"oneapi", oneapi.New, "reaching a container through a manager"},
 		{"access", access.New, "the checks of roles in docker service ls"},
