@@ -5,7 +5,7 @@
 #   scripts/setup.sh            Docker Engine and its command line, for the demo
 #   scripts/setup.sh journeys   also nftables, PostgreSQL and a registry, for make test
 #   scripts/setup.sh tests      also etcd, ZooKeeper, ufw, systemd's tools, promtool, Chromium (350 MB),
-#                               restic, SQLite, rsync, sshd, mkfs, and the headers for what engine.sh builds
+#                               restic, SQLite, MariaDB, rsync, sshd, mkfs, and the headers for what engine.sh builds
 #   scripts/setup.sh clients    Docker Engine and Ansible
 #   scripts/setup.sh conda      only programs of conda-forge, if this machine has micromamba
 set -eu
@@ -41,9 +41,12 @@ if [ "${1:-}" = tests ]; then
 	command -v ufw >/dev/null || need="$need ufw" # it is off after its installation
 	command -v restic >/dev/null || need="$need restic"
 	command -v sqlite3 >/dev/null || need="$need sqlite3"
+	command -v mariadbd >/dev/null || need="$need mariadb-server-core" # it has no service
+	command -v mariadb >/dev/null || need="$need mariadb-client-core"
 	command -v rsync >/dev/null || need="$need rsync" # for a benchmark
 	command -v sshd >/dev/null || need="$need openssh-server"
 	command -v mkfs.xfs >/dev/null || need="$need xfsprogs"
+	command -v mkfs.btrfs >/dev/null || need="$need btrfs-progs"
 	command -v mkfs.ext4 >/dev/null || need="$need e2fsprogs"
 	command -v etcd >/dev/null || need="$need etcd-server"
 	[ -e /usr/share/java/zookeeper.jar ] || need="$need zookeeper"
