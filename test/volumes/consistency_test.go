@@ -65,6 +65,7 @@ type rowCounts [3]int
 type copiesCase struct {
 	name          string
 	home, standby *node
+	snapshots     bool
 	noCopyOnWrite bool
 }
 
@@ -88,8 +89,8 @@ func TestCopies_areConsistent(t *testing.T) {
 	for _, c := range []copiesCase{
 		{name: "ext4", home: ext4, standby: btrfs},
 		{name: "xfs", home: xfs, standby: ext4},
-		{name: "btrfs", home: btrfs, standby: ext4},
-		{name: "nocow", home: btrfs, standby: xfs, noCopyOnWrite: true},
+		{name: "btrfs", home: btrfs, standby: ext4, snapshots: true},
+		{name: "nocow", home: btrfs, standby: xfs, snapshots: true, noCopyOnWrite: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -143,7 +144,13 @@ func (s *swarm) testCopies(t *testing.T, c copiesCase, suspension *sync.Mutex) {
 		checkDatabases(t, "export", acknowledged, func(dir string) {
 			s.shell(t, dir, `skep volume export $1 $1-wal | tar -x && mv $1 data && mv $1-wal wal`, name)
 		})
-		s.waitForStandby(t, name, standby, began)
+		round := s.waitForStandby(t, name, standby, began)
+		if c.snapshots && round.NoSnapshot != "" {
+			t.Errorf("the round had no snapshot: %s", round.NoSnapshot)
+		}
+		if !round.Repaired.IsZero() {
+			t.Errorf("a round has found the standby damaged at %s", round.Repaired)
+		}
 		checkDatabases(t, "standby", acknowledged, func(dir string) {
 			// The next round must not exchange the copy while it is read.
 			suspension.Lock()
