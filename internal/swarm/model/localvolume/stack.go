@@ -7,7 +7,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
-// HomeStack returns the stack at whose one home the data of a mount of s belongs. It returns "" for data that stands
+// HomeStack returns the stack that the data of a mount of s shares its home with. It returns "" for data that stands
 // apart: that of a service outside of stacks, with the label skep.data=spread or with the policy leave, and data that
 // each of several replicas has for itself.
 func HomeStack(s *swarmv1.Service, m Mount) string {

@@ -329,20 +329,15 @@ func (m *mover) inProgress(view *store.View) bool {
 	return true
 }
 
-func (m *mover) names() (names []string) {
-	for _, r := range m.records {
-		names = append(names, r.Name)
-	}
-	return names
-}
-
 // outermost returns the records of the data that is copied. The other paths travel inside of these.
 func (m *mover) outermost() []*localvolume.Record {
-	isInner := func(r *localvolume.Record) bool { return localvolume.Outermost(m.names(), r.Name) != r.Name }
+	isInner := func(r *localvolume.Record) bool {
+		return localvolume.Outermost(volumes.NamesOf(m.records), r.Name) != r.Name
+	}
 	return slices.DeleteFunc(slices.Clone(m.records), isInner)
 }
 
 // attributes describes the move for the log.
 func (m *mover) attributes() []any {
-	return []any{"volumes", strings.Join(m.names(), ","), "from", m.from.String(), "to", m.move.To.String()}
+	return []any{"volumes", strings.Join(volumes.NamesOf(m.records), ","), "from", m.from.String(), "to", m.move.To.String()}
 }

@@ -31,7 +31,7 @@ func (m *mover) check(ctx context.Context) (size int64, err error) {
 			return 0, err
 		}
 		paths[r.Name] = usage.Path
-		if outer := localvolume.Outermost(m.names(), r.Name); outer != r.Name {
+		if outer := localvolume.Outermost(volumes.NamesOf(m.records), r.Name); outer != r.Name {
 			if usage.Path != paths[outer] && !localvolume.IsInside(usage.Path, paths[outer]) {
 				return 0, localvolume.ElsewhereError(r.Name)
 			}
