@@ -247,7 +247,7 @@ func assemble(
 		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,
 		Networks: provide, Doctor: examiner, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
 		Images: d.engines, PreferLocalImages: cfg.PreferLocalImages, UserEngines: d.engines,
-		CheckStart: d.executor.CheckStart, Managers: d.node,
+		CheckStart: d.executor.CheckStart, HoldThawed: containers.Hold, Managers: d.node,
 		Routers: []dockerapi.Router{
 			volumefiles.Router{Node: d.node, Engines: d.engines, Scheduler: scheduler.New(previews)},
 			runapi.Router{Node: d.node},

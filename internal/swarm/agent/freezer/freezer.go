@@ -28,8 +28,7 @@ const (
 )
 
 // ErrLimit means that the containers were thawed before the work was done.
-var ErrLimit = fmt.Errorf("its writers would be frozen for more than %s; a file system with reflinks, such as XFS, "+
-	"shortens that", Limit)
+var ErrLimit = fmt.Errorf("its writers would be frozen for more than %s", Limit)
 
 // Container is a running container, with the ID of its main process.
 type Container struct {
@@ -43,8 +42,11 @@ type Freezer struct {
 	limit  time.Duration
 	turn   chan struct{}
 
-	mu      sync.Mutex // guards history, and the ends of its freezes
-	history []*freeze
+	mu              sync.Mutex // guards the fields below, and the ends of the freezes
+	history         []*freeze
+	holds           map[context.Context]string // the ID of the container of each
+	reserved        []Container                // frozen, or about to be
+	reservedChanged sync.Cond
 }
 
 // freeze is stored as JSON while it lasts.
@@ -56,7 +58,8 @@ type freeze struct {
 
 // New returns a Freezer that notes each freeze in the file record. It ends a freeze that an earlier process has left.
 func New(record string) (*Freezer, error) {
-	f := &Freezer{record: record, limit: Limit, turn: make(chan struct{}, 1)}
+	f := &Freezer{record: record, limit: Limit, turn: make(chan struct{}, 1), holds: map[context.Context]string{}}
+	f.reservedChanged.L = &f.mu
 	left := new(freeze)
 	data, _ := os.ReadFile(record) // without a complete file, nothing was frozen
 	if json.Unmarshal(data, left) == nil {
@@ -67,7 +70,7 @@ func New(record string) (*Freezer, error) {
 }
 
 // While calls work while some containers are frozen, and returns how long they were. They thaw after Limit, or when
-// this process ends, even if work is blocked.
+// this process ends, even if work is blocked. The freeze begins when their holds have ended.
 func (f *Freezer) While(
 	ctx context.Context, containers []Container, work func(context.Context) error,
 ) (time.Duration, error) {
@@ -80,6 +83,8 @@ func (f *Freezer) While(
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
+	f.reserve(containers)
+	defer f.reserve(nil)
 	current, err := f.prepare(containers)
 	if err != nil {
 		return 0, err
@@ -91,6 +96,10 @@ func (f *Freezer) While(
 		return 0, errors.Join(fmt.Errorf("start the watchdog of the freeze: %w", err), f.thaw(current))
 	}
 	defer stopWatchdog()
+	began := time.Now()
+	for _, group := range current.Cgroups { // so that all stop at the same time
+		err = cmp.Or(err, group.set(group.Frozen))
+	}
 	for _, group := range current.Cgroups {
 		err = cmp.Or(err, group.freeze(ctx))
 	}
@@ -103,7 +112,7 @@ func (f *Freezer) While(
 		}
 	}
 	err = errors.Join(cmp.Or(context.Cause(ctx), err), f.thaw(current))
-	return time.Since(current.Began), err
+	return min(current.ended.Sub(began), f.limit), err
 }
 
 func (f *Freezer) prepare(containers []Container) (*freeze, error) {
@@ -148,6 +157,7 @@ func (f *Freezer) startWatchdog(of *freeze, ended context.CancelCauseFunc) (stop
 	waiting.Go(func() {
 		_ = cmd.Wait() // While thaws too, and reports its errors
 		ended(ErrLimit)
+		f.reserve(nil)
 	})
 	return func() {
 		_ = input.Close() // Wait may have closed it
@@ -172,13 +182,16 @@ func (f *Freezer) remember(next *freeze) {
 }
 
 // Disturbed reports whether a freeze may be why a container has failed a health check that ran from start to end.
+// A container that was not frozen may have waited for one that was, if the freeze covers most of the check. With any
+// overlap, frequent short freezes would excuse a check that hangs for good.
 func (f *Freezer) Disturbed(containerID string, start, end time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.ContainsFunc(f.history, func(past *freeze) bool {
 		_, wasFrozen := past.Cgroups[containerID]
 		thawed := cmp.Or(past.ended, time.Now())
-		overlaps := start.Before(thawed) && end.After(past.Began)
-		return wasFrozen && overlaps && end.Before(thawed.Add(aftermath))
+		length := end.Sub(start)
+		overlap := min(length, thawed.Sub(start)) - max(0, past.Began.Sub(start))
+		return overlap > length/2 || wasFrozen && overlap > 0 && end.Before(thawed.Add(aftermath))
 	})
 }

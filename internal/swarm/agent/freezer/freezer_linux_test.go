@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/skep/skep/internal/lib/randomid"
@@ -76,7 +77,7 @@ func TestWhile_freezesAndRemembersWhen(t *testing.T) {
 		must(t, err)
 		after := time.Now()
 		got := [5]bool{
-			f.Disturbed(id, before, during), f.Disturbed("other", before, during), f.Disturbed(id, before, before),
+			f.Disturbed(id, before, during), f.Disturbed("other", before.Add(-time.Hour), during), f.Disturbed(id, before, before),
 			f.Disturbed(id, after, after), f.Disturbed(id, before, after.Add(time.Minute)),
 		}
 		if got != [5]bool{true} {
@@ -92,6 +93,8 @@ func TestWhile_thawsAtTheLimitWhileTheWorkGoesOn(t *testing.T) {
 			if <-ctx.Done(); group.isFrozen() {
 				t.Error("the watchdog has not thawed it")
 			}
+			_, release := f.Hold(t.Context(), containers[0].ID) // it must not block
+			release()
 			return nil
 		})
 		if !errors.Is(err, ErrLimit) {
@@ -125,5 +128,38 @@ func TestWhile_freezesAProgramThatIsStarting(t *testing.T) {
 			_, err := f.While(t.Context(), containers, func(context.Context) error { return nil })
 			must(t, err)
 		}
+	})
+}
+
+func TestDisturbed_excusesOtherContainersIfTheFreezeCoversMostOfTheCheck(t *testing.T) {
+	f := &Freezer{history: []*freeze{{Began: time.Unix(100, 0), ended: time.Unix(105, 0)}}}
+	for check, want := range map[[2]int64]bool{
+		{101, 102}: true, {99, 102}: true, {103, 106}: true, {76, 106}: false, {98, 99}: false, {105, 106}: false,
+	} {
+		if got := f.Disturbed("web", time.Unix(check[0], 0), time.Unix(check[1], 0)); got != want {
+			t.Errorf("the check during %v: got %v", check, got)
+		}
+	}
+}
+
+func TestHold_takesTurnsWithFreezesOfItsContainer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, err := New(filepath.Join(t.TempDir(), "frozen.json"))
+		must(t, err)
+		takes := func(what string, want time.Duration, do func()) {
+			began := time.Now()
+			if do(); time.Since(began) != want {
+				t.Errorf("%s took %v, want %v", what, time.Since(began), want)
+			}
+		}
+		reserve := func() { f.reserve([]Container{{ID: "db"}}) }
+		f.Hold(t.Context(), "web")
+		_, release := f.Hold(t.Context(), "db")
+		time.AfterFunc(time.Second, release)
+		takes("a freeze after a hold", time.Second, reserve)
+		time.AfterFunc(time.Second, func() { f.reserve(nil) })
+		takes("a hold of another container", 0, func() { f.Hold(t.Context(), "web") })
+		takes("a hold during a freeze", time.Second, func() { f.Hold(t.Context(), "db") })
+		takes("a freeze after a hold without an end", maxHold, reserve)
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
@@ -29,6 +28,7 @@ func (p *Proxy) forwardToEngine(w http.ResponseWriter, r *http.Request) error {
 		err = p.refuseStart(r)
 	}
 	if err == nil {
+		defer p.awaitThaw(r)()
 		err = p.exchange(w, p.withEngineNetwork(r))
 	}
 	if err != nil {
@@ -90,6 +90,5 @@ func (p *Proxy) exchange(w http.ResponseWriter, r *http.Request) error {
 // one.
 func mayBecomeStream(r *http.Request) bool {
 	_, path, _ := apiversion.CutPath(r.URL.Path)
-	startsExec := r.Method == http.MethodPost && strings.HasPrefix(path, "/exec/") && strings.HasSuffix(path, "/start")
-	return startsExec || rawstream.Requested(r, path)
+	return r.Method == http.MethodPost && execStartPath.MatchString(path) || rawstream.Requested(r, path)
 }

@@ -44,6 +44,8 @@ type Config struct {
 	Networks func(ctx context.Context, name string) (release func(), err error)
 	// CheckStart returns an error if users must not start or restart a container of the engine. It may be nil.
 	CheckStart func(ctx context.Context, container string, restart bool) error
+	// HoldThawed is the Hold of this machine's freezer. It may be nil.
+	HoldThawed func(ctx context.Context, containerID string) (held context.Context, release func())
 	// UserEngines has the containers and volumes for the checks of users; nil if all are admins or readers.
 	UserEngines userapi.Engines
 	// Images has the images of all engines for services; nil if none are known.
@@ -77,6 +79,7 @@ type Proxy struct {
 	logger     *slog.Logger
 	networks   func(ctx context.Context, name string) (release func(), err error)
 	checkStart func(ctx context.Context, container string, restart bool) error
+	holdThawed func(ctx context.Context, containerID string) (held context.Context, release func())
 	examiner   Doctor
 	volumes    http.Handler
 	auditLog   *audit.Log
@@ -96,7 +99,7 @@ func New(cfg Config) (*Proxy, error) {
 	upstream := newUpstream(address, cfg.TLS)
 	p := &Proxy{
 		engine: upstream, node: cfg.Node, volumes: cfg.Volumes, onlyAll: cfg.OnlyAllEngines, checkStart: cfg.CheckStart,
-		managers: cfg.Managers, examiner: cfg.Doctor, logger: cfg.Logger,
+		managers: cfg.Managers, examiner: cfg.Doctor, logger: cfg.Logger, holdThawed: cfg.HoldThawed,
 		feed: swarmapi.NewFeed(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks,
 	}
 	p.registries = &registries{engine: upstream, helpers: cfg.Login, unreachable: map[string]outage{}}

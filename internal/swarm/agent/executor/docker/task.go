@@ -249,7 +249,7 @@ func (e *Executor) awaitState(
 	}
 }
 
-// isUnhealthyByFreeze reports whether the engine counts a check that a copy of the container's data has disturbed.
+// isUnhealthyByFreeze reports whether the engine counts a check that a freeze on this node has disturbed.
 func (e *Executor) isUnhealthyByFreeze(c *container.InspectResponse) bool {
 	health := c.State.Health
 	if e.disturbed == nil || health == nil || health.Status != container.Unhealthy || !hasHealthcheck(c.Config) {
