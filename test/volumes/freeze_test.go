@@ -5,6 +5,7 @@ package volumes_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -25,19 +26,23 @@ func TestFreeze_isNoIllHealthAndEndsWithSkep(t *testing.T) {
 	writer := s.running(t, "db.1")
 	home := s.node(writer.Node)
 	writePayload(t, home.volumeDir("data"), 3000, 1) // so that a freeze lasts long enough to be caught
-	wantHealth := func(want string) {
+	wantHealthy := func() {
 		t.Helper()
 		eventually(t, func() error {
 			got := s.dockerAt(t, home.Host(), "inspect", "--format", "{{.State.Status}} {{.State.Health.Status}}", writer.Name)
-			return contains(got, "running "+want)
+			return contains(got, "running healthy")
 		})
 	}
+	s.waitForStandby(t, "data", map[*node]*node{s.n2: s.n3, s.n3: s.n2}[home], time.Now())
+	for range 30 { // some of them meet a freeze
+		s.docker(t, "exec", "db.1", "/bin/sleep", "0")
+	}
 	pid := s.daemonPID(t, home)
+	defer func() { _ = syscall.Kill(pid, syscall.SIGCONT) }() // after a failure, it must be able to stop
 	for _, signal := range []syscall.Signal{syscall.SIGCONT, syscall.SIGKILL} {
 		s.suspendWhileFrozen(t, home, pid, writer)
-		wantHealth("unhealthy")
 		must(t, syscall.Kill(pid, signal))
-		wantHealth("healthy")
+		wantHealthy()
 	}
 	<-home.daemon.Done()
 	home.daemon.Start(t)
@@ -45,23 +50,31 @@ func TestFreeze_isNoIllHealthAndEndsWithSkep(t *testing.T) {
 	eventually(t, func() error { return contains(s.docker(t, "service", "ps", "--no-trunc", "db"), "unhealthy container") })
 }
 
+// suspendWhileFrozen suspends a node's skep during a freeze, and returns when the writer is unhealthy. It tries again
+// if the freeze has caught a running health check: the engine waits for that one, and starts no other.
 func (s *swarm) suspendWhileFrozen(t *testing.T, n *node, pid int, writer labtest.Task) {
 	t.Helper()
 	group := filepath.Join(s.lab.Name(), n.Name, s.dockerAt(t, n.Host(), "inspect", "--format", "{{.Id}}", writer.Name))
-	isFrozen := func() bool {
-		v1, _ := os.ReadFile("/sys/fs/cgroup/freezer/" + group + "/freezer.state")
-		v2, _ := os.ReadFile("/sys/fs/cgroup/" + group + "/cgroup.freeze")
-		return string(v1) == "FROZEN\n" || string(v2) == "1\n"
+	read := func(v1, v2 string) string {
+		one, _ := os.ReadFile(filepath.Join("/sys/fs/cgroup/freezer", group, v1))
+		two, _ := os.ReadFile(filepath.Join("/sys/fs/cgroup", group, v2))
+		return string(one) + string(two)
+	}
+	isFrozenAlone := func() bool {
+		state, processes := read("freezer.state", "cgroup.freeze"), read("cgroup.procs", "cgroup.procs")
+		return (state == "FROZEN\n" || state == "1\n") && strings.Count(processes, "\n") == 1
 	}
 	for began := time.Now(); time.Since(began) < waitTimeout; time.Sleep(2 * time.Millisecond) {
-		if !isFrozen() {
+		if !isFrozenAlone() {
 			continue
 		}
 		must(t, syscall.Kill(pid, syscall.SIGSTOP))
-		if time.Sleep(500 * time.Millisecond); isFrozen() {
-			return
+		for ; isFrozenAlone(); time.Sleep(100 * time.Millisecond) { // the watchdog ends the freeze
+			if s.dockerAt(t, n.Host(), "inspect", "--format", "{{.State.Health.Status}}", writer.Name) == "unhealthy" {
+				return
+			}
 		}
 		must(t, syscall.Kill(pid, syscall.SIGCONT))
 	}
-	t.Fatal("the writer was never frozen")
+	t.Fatal("no freeze has made the writer unhealthy")
 }
