@@ -3,7 +3,10 @@
 package swarm_test
 
 import (
+	"fmt"
+	"os"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/skep/skep/internal/lab"
@@ -54,4 +57,39 @@ func TestImageCopies_betweenAllKindsOfEngines(t *testing.T) {
 			n.engine("image", "inspect", name).ok(t)
 		}
 	}
+}
+
+func TestImageCopies_leaveSharedLayersOnTheSource(t *testing.T) {
+	s := newCluster(t, 2, image)
+	mgr, from := s.newNode(t, 1), s.newNode(t, 2)
+	mgr.docker("swarm", "init", "--advertise-addr", mgr.addr).ok(t)
+	from.join(t, mgr, "worker")
+	const name = "localhost:1/release:2"
+	from.engine("run", "--name", "build", image, "tiny", "write", "/made", "two").ok(t)
+	eventually(t, func() error { return mgr.docker("commit", "build", name).asError() })
+	before := from.sentBytes(t)
+	id := strings.TrimSpace(from.engine("images", "--quiet", name).ok(t))
+	mgr.docker("create", "-e", "constraint:node=="+mgr.name, name, "tiny").ok(t)
+	if sent := from.sentBytes(t) - before; sent > 1<<20 { // the shared layer has several megabytes
+		t.Errorf("the source has sent %d bytes", sent)
+	}
+	mgr.engine("run", "--rm", id, "tiny", "cat", "/made").wantOutput(t, "two")
+}
+
+// sentBytes returns how much a machine has sent to the others.
+func (n *node) sentBytes(t *testing.T) (sent int) {
+	t.Helper()
+	pid, err := labtest.ServerOf(strings.TrimPrefix(n.host, "unix://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	table, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, counters, _ := strings.Cut(string(table), " eth0:")
+	if _, err := fmt.Sscan(strings.Fields(counters)[8], &sent); err != nil {
+		t.Fatal(err)
+	}
+	return sent
 }

@@ -30,6 +30,8 @@ type Want struct {
 	Tag string
 	// MaxSize bounds the archive, in bytes.
 	MaxSize int64
+	// Omitted is how many of the lowest layers the archive may lack, because its receiver has them.
+	Omitted int
 }
 
 const (
@@ -61,7 +63,7 @@ func Copy(dst io.Writer, src io.Reader, want Want) error {
 	if err != nil {
 		return err
 	}
-	img, err := found.resolve(want.Digest, want.Platform)
+	img, err := found.resolve(want)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package imagearchive
 
 import (
 	"archive/tar"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,17 +33,17 @@ type document struct {
 	RootFS           *ocispec.RootFS
 }
 
-// resolve returns the image with this digest for a platform. It fails unless all its blobs are there.
-func (bs blobs) resolve(sum digest.Digest, platform ocispec.Platform) (*image, error) {
-	doc, err := bs.document(sum)
+// resolve returns the wanted image. It fails unless all its blobs are there, except for omitted layers.
+func (bs blobs) resolve(want Want) (*image, error) {
+	doc, err := bs.document(want.Digest)
 	if err != nil {
 		return nil, err
 	}
 	if doc.RootFS != nil {
-		return bs.image(sum, doc.RootFS.DiffIDs, platform)
+		return bs.image(want.Digest, doc.RootFS.DiffIDs, want)
 	}
-	root := &ocispec.Descriptor{MediaType: doc.mediaType(), Digest: sum, Size: bs[sum].size}
-	img, err := bs.imageOf(doc, platform)
+	root := &ocispec.Descriptor{MediaType: doc.mediaType(), Digest: want.Digest, Size: bs[want.Digest].size}
+	img, err := bs.imageOf(doc, want)
 	if err != nil {
 		return nil, err
 	}
@@ -61,17 +62,17 @@ func (d *document) mediaType() string {
 }
 
 // imageOf returns the image of a manifest, or the best one of an index for a platform.
-func (bs blobs) imageOf(doc *document, platform ocispec.Platform) (*image, error) {
+func (bs blobs) imageOf(doc *document, want Want) (*image, error) {
 	if doc.Manifests == nil {
 		layers := make([]digest.Digest, len(doc.Layers))
 		for i, l := range doc.Layers {
 			layers[i] = l.Digest
 		}
-		return bs.image(doc.Config.Digest, layers, platform)
+		return bs.image(doc.Config.Digest, layers, want)
 	}
 	// An engine has only some of the platforms of an index.
-	var refused error = &PlatformError{Want: platform}
-	for _, candidate := range runnable(platform) {
+	var refused error = &PlatformError{Want: want.Platform}
+	for _, candidate := range runnable(want.Platform) {
 		for _, m := range doc.Manifests {
 			if m.Platform != nil && !matches(*m.Platform, candidate) {
 				continue
@@ -81,7 +82,7 @@ func (bs blobs) imageOf(doc *document, platform ocispec.Platform) (*image, error
 			if err != nil {
 				continue
 			}
-			img, err := bs.imageOf(next, platform)
+			img, err := bs.imageOf(next, want)
 			if err == nil {
 				return img, nil
 			}
@@ -94,7 +95,7 @@ func (bs blobs) imageOf(doc *document, platform ocispec.Platform) (*image, error
 }
 
 // image returns the image with this configuration and these layers.
-func (bs blobs) image(config digest.Digest, layers []digest.Digest, platform ocispec.Platform) (*image, error) {
+func (bs blobs) image(config digest.Digest, layers []digest.Digest, want Want) (*image, error) {
 	if _, ok := bs[config]; !ok { // containerd's store exports only the manifest of an incomplete image
 		return nil, errors.New("the archive has only a manifest; its engine lacks layers that a pull has skipped")
 	}
@@ -102,16 +103,16 @@ func (bs blobs) image(config digest.Digest, layers []digest.Digest, platform oci
 	if err != nil {
 		return nil, err
 	}
-	if !Runs(doc.Platform, platform) {
-		return nil, &PlatformError{Have: doc.Platform, Want: platform}
+	if !Runs(doc.Platform, want.Platform) {
+		return nil, &PlatformError{Have: doc.Platform, Want: want.Platform}
 	}
 	img := &image{config: bs[config].name, layers: []string{}}
-	for _, sum := range layers {
+	for i, sum := range layers {
 		layer, ok := bs[sum]
-		if !ok {
+		if !ok && i >= want.Omitted {
 			return nil, fmt.Errorf("the archive lacks layer %s", sum)
 		}
-		img.layers = append(img.layers, layer.name)
+		img.layers = append(img.layers, cmp.Or(layer.name, "omitted")) // Copy passes no file of that name
 	}
 	return img, nil
 }

@@ -173,8 +173,12 @@ func (im *Images) copyFrom(
 		if from.Engine == to {
 			return from.image.ID, nil
 		}
-		if id, err = im.transferImage(ctx, from, to, platform); err == nil {
-			im.cluster.RefreshImages(ctx, to)
+		err = im.sendMissing(ctx, from, []*engine.Engine{to}, func(from source) (err error) {
+			defer im.cluster.RefreshImages(ctx, to)
+			id, err = im.transferImage(ctx, from, to, platform)
+			return err
+		})
+		if err == nil {
 			return id, nil
 		}
 		im.cluster.Config.Logger.Warn("copying an image failed",

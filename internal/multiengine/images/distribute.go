@@ -58,7 +58,7 @@ func (im *Images) CopyImage(ctx context.Context, name string, nodes []string, em
 		if i < 0 {
 			return incompleteError(found[0].Engine, name)
 		}
-		return im.distributeImage(ctx, source{found[i].Engine, acceptedImage{ID: found[i].image.ID}}, tag, to, emit)
+		return im.distributeImage(ctx, source{Engine: found[i].Engine, image: acceptedImage{ID: found[i].image.ID}}, tag, to, emit)
 	}
 	if err := im.announceReplaced(m, to, emit); err != nil {
 		return err
@@ -140,7 +140,9 @@ func (im *Images) distributeByPlatform(
 	for _, key := range slices.Sorted(maps.Keys(groups)) {
 		from, err := im.sourcesOf(ctx, m, images, imagearchive.ParsePlatform(key))
 		if err == nil {
-			err = im.distributeImage(ctx, from[0], tag, groups[key], emit)
+			err = im.sendMissing(ctx, from[0], groups[key], func(from source) error {
+				return im.distributeImage(ctx, from, tag, groups[key], emit)
+			})
 		}
 		if err != nil {
 			failed = append(failed, fmt.Errorf("not copied to %s: %w", state.SomeOf(namesOf(groups[key])), err))

@@ -42,6 +42,7 @@ type exportKey struct {
 	from     engine.Address
 	imageID  string
 	platform string // for which the archive is verified
+	omitted  int    // see source
 }
 
 // export is one save of an image. Its goroutine ends with the archive, or when the last reader leaves.

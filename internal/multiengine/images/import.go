@@ -63,7 +63,7 @@ func (im *Images) distributeImport(ctx context.Context, from *engine.Engine, id,
 	if len(to) == 0 {
 		return nil
 	}
-	saved, err := saveUnchecked(ctx, from, cmp.Or(tag, id))
+	saved, err := saveUnchecked(ctx, from, cmp.Or(tag, id), 0)
 	if err != nil {
 		return err
 	}

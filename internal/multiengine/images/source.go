@@ -33,7 +33,8 @@ const (
 // source is an engine from which an image can be copied.
 type source struct {
 	*engine.Engine
-	image acceptedImage
+	image   acceptedImage
+	omitted int // how many of the lowest layers need not be sent
 }
 
 // sourcesOf returns the engines from which to copy the first of some images that runs on a platform, the
@@ -58,7 +59,7 @@ func (im *Images) sourcesOf(
 				unsuitable = &sourceError{h.Name(), err}
 				continue
 			}
-			found = append(found, source{h.Engine, image})
+			found = append(found, source{Engine: h.Engine, image: image})
 		}
 		if len(found) > 0 {
 			return found, nil
@@ -178,13 +179,14 @@ func checkPlatform(ctx context.Context, h imageHolder, platform ocispec.Platform
 // archive is verified while it is read. Closing it unblocks a pending Read.
 func (im *Images) save(ctx context.Context, from source, tag string, platform ocispec.Platform) (io.ReadCloser, error) {
 	if !im.cluster.InSwarm() {
-		return saveUnchecked(ctx, from.Engine, cmp.Or(tag, from.image.ID))
+		return saveUnchecked(ctx, from.Engine, cmp.Or(tag, from.image.ID), 0)
 	}
-	saved, err := saveUnchecked(ctx, from.Engine, from.image.ID)
+	saved, err := saveUnchecked(ctx, from.Engine, from.image.ID, from.omitted)
 	if err != nil {
 		return nil, err
 	}
 	want := imagearchive.Want{Digest: digest.Digest(from.image.ID), Platform: platform, Tag: tag, MaxSize: maxArchive}
+	want.Omitted = from.omitted
 	if from.image.Size > 0 {
 		want.MaxSize = 2*from.image.Size + archiveOverhead
 	}
@@ -213,13 +215,16 @@ func (im *Images) saveShared(ctx context.Context, from source, platform ocispec.
 		size = listed.Size
 	}
 	save := func(ctx context.Context) (io.ReadCloser, error) { return im.save(ctx, from, "", platform) }
-	return im.exports.open(ctx, exportKeyOf(from.Engine, from.image.ID, platform), size, save)
+	key := exportKeyOf(from.Engine, from.image.ID, platform)
+	key.omitted = from.omitted
+	return im.exports.open(ctx, key, size, save)
 }
 
-// saveUnchecked returns an engine's archive of the image with this name or ID.
-func saveUnchecked(ctx context.Context, from *engine.Engine, name string) (io.ReadCloser, error) {
+// saveUnchecked returns an engine's archive of the image with this name or ID. It may lack the omitted layers.
+func saveUnchecked(ctx context.Context, from *engine.Engine, name string, omitted int) (io.ReadCloser, error) {
+	query := url.Values{"names": {name}, OmitLayersParam: {fmt.Sprint(omitted)}}
 	ctx, stop := engineContext(ctx, from)
-	resp, err := from.Do(ctx, engine.Request{Method: http.MethodGet, Path: "/images/get", Query: url.Values{"names": {name}}})
+	resp, err := from.Do(ctx, engine.Request{Method: http.MethodGet, Path: "/images/get", Query: query})
 	if err == nil && resp.StatusCode >= 400 {
 		err = engine.ReadError(resp)
 	}

@@ -2,18 +2,22 @@ package engineproxy
 
 import (
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"path"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/docker/imagearchive"
 	"github.com/skep/skep/internal/docker/taskfilter"
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/multiengine/images"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
@@ -62,6 +66,7 @@ func (p *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Acce
 		p.logger.Debug("engine request from a manager",
 			"manager", r.RemoteAddr, "method", r.Method, "path", asked, "allowed", allowed)
 	}
+	omitted, _ := strconv.Atoi(r.URL.Query().Get(images.OmitLayersParam)) // 0 omits nothing
 	switch {
 	case !allowed:
 		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
@@ -75,6 +80,9 @@ func (p *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Acce
 	case strings.HasPrefix(r.URL.Path, volumecopy.Prefix) && p.volumes != nil:
 		p.volumes.ServeHTTP(w, r)
 		return nil
+	case asked == "/images/get" && omitted > 0:
+		save := func() (io.ReadCloser, error) { return p.engine.open(r.Context(), r.URL.RequestURI(), nil) }
+		return imagearchive.Omit(w, save, omitted)
 	}
 	return p.forwardToEngine(w, r)
 }

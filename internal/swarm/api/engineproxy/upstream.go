@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -114,6 +115,16 @@ func (u *upstream) dial(ctx context.Context) (net.Conn, error) {
 
 // get returns the body of a successful response. uri is an escaped path with its query, and header may be nil.
 func (u *upstream) get(ctx context.Context, uri string, header http.Header) ([]byte, error) {
+	body, err := u.open(ctx, uri, header)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return engine.ReadBody(body)
+}
+
+// open is like get, for a body of any size.
+func (u *upstream) open(ctx context.Context, uri string, header http.Header) (io.ReadCloser, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://engine"+uri, http.NoBody)
 	if err != nil {
 		return nil, err
@@ -123,11 +134,10 @@ func (u *upstream) get(ctx context.Context, uri string, header http.Header) ([]b
 	if err != nil {
 		return nil, err
 	}
-	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		return nil, engine.ReadError(resp)
 	}
-	return engine.ReadBody(resp.Body)
+	return resp.Body, nil
 }
 
 // visit calls do with a client for skep's own requests.
