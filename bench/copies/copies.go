@@ -89,7 +89,7 @@ func (w *workload) measure(ctx context.Context, env scenario.Env, runs int, base
 	switch {
 	case onlyStandby:
 		return inLab((*trial).standby)
-	case w.xfs: // moves use no reflinks
+	case w.xfs: // moves are as on ext4
 		return inLab((*trial).rsyncPasses, (*trial).standby)
 	}
 	err := inLab((*trial).rsyncPasses, (*trial).standby, func(t *trial, ctx context.Context) error { return t.moves(ctx, &w.down) })
