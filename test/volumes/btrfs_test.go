@@ -18,11 +18,11 @@ import (
 	"github.com/skep/skep/internal/lab/labtest"
 )
 
-// TestBtrfs_takesOverTheDataOfAMachine follows the manual: with a disk for the volumes, and a file for a project's folder.
+// TestBtrfs_takesOverTheDataOfAMachine follows the manual: with a disk for the volumes, and a file for the projects.
 func TestBtrfs_takesOverTheDataOfAMachine(t *testing.T) {
 	t.Parallel()
 	s := newSwarm(t, "worker")
-	volumes, project, etc, file := s.n2.dataRoot+"/volumes", s.dir+"/shop", s.dir+"/etc", s.dir+"/shop.img"
+	volumes, project, etc, file := s.n2.dataRoot+"/volumes", s.dir+"/srv/shop", s.dir+"/etc", s.dir+"/shop.img"
 	disk := emptyDisk(t, s.dir)
 	s.enableLiveRestore(t, s.n2)
 	must(t, os.MkdirAll(project+"/data", 0o755))
@@ -42,7 +42,7 @@ func TestBtrfs_takesOverTheDataOfAMachine(t *testing.T) {
 	s.waitForFile(t, "/data/note", note)
 
 	s.run(t, s.n2, "env", "disk="+file, "sh", "-c", strings.Replace(btrfsCommands(t, "fallocate"), "100G", "256M", 1))
-	s.moveToBtrfs(t, s.n2, project, file, etc)
+	s.moveToBtrfs(t, s.n2, filepath.Dir(project), file, etc)
 	s.waitForReason(t, "web", "skep volume use")
 	s.waitForEngine(t, s.n2)
 	s.shell(t, s.dir, strings.ReplaceAll(btrfsCommands(t, "skep volume use"), "/srv/shop", project))
@@ -57,7 +57,7 @@ func TestBtrfs_takesOverTheDataOfAMachine(t *testing.T) {
 	s.waitForReplacement(t, "web.1", web)
 	s.waitForFile(t, "/data/note", note)
 	s.wantNote(t, "web.1", note)
-	for _, dir := range []string{volumes, project} {
+	for _, dir := range []string{volumes, filepath.Dir(project)} {
 		must(t, contains(s.run(t, s.n2, "stat", "--file-system", "--format=%T", dir), "btrfs"))
 		must(t, contains(shell(t, etc, nil, "cat systemd/system/docker.service.d/*.conf"), "[Unit]\nRequiresMountsFor="+dir+"\n"))
 	}

@@ -5,11 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -126,7 +128,7 @@ func (o *outgoing) stageIn(area string) (*stagedData, error) {
 }
 
 // stageNear makes a staging directory on the file system of a tree, but outside of that tree. On a disk that the engine
-// does not use, it is at the top, where it is in the way of no project.
+// does not use, it is at the top.
 func (o *outgoing) stageNear(root string) (*stagedData, error) {
 	top, area := o.storage.mountPointOf(root), o.storage.stagingArea("/")
 	if below, ok := strings.CutPrefix(root, o.storage.volumes+"/"); ok {
@@ -136,12 +138,24 @@ func (o *outgoing) stageNear(root string) (*stagedData, error) {
 	if top == root || isWithin(area, root) {
 		return nil, errors.New("its file system has no place outside of it")
 	}
+	isOtherDisk := o.storage.mountPointOf(area) != top
+	if isOtherDisk && isProject(top) {
+		return nil, fmt.Errorf("they would be in the project %s, and so in its builds; mount the disk at a parent directory", top)
+	}
 	data, err := o.stageIn(area)
-	if err == nil && o.storage.mountPointOf(area) != top {
+	if err == nil && isOtherDisk {
 		err = stageElsewhere(top, data.dir)
 	}
 	return data, err
 }
+
+// isProject reports whether Git or a build would pick up a new directory in dir.
+func isProject(dir string) bool {
+	entries, _ := os.ReadDir(dir) // the caller fails to write there
+	return slices.ContainsFunc(entries, func(entry os.DirEntry) bool { return projectFile.MatchString(entry.Name()) })
+}
+
+var projectFile = regexp.MustCompile(`^(\.git|Dockerfile.*|(docker-)?compose\.ya?ml)$`)
 
 // workArea returns the staging area for indexes and captures. That is in memory while the engine's disk is full.
 func (s *Server) workArea(in *storage) string {

@@ -262,3 +262,38 @@ func TestTake_beginsNoFreezeNearItsLimit(t *testing.T) {
 		}
 	})
 }
+
+func TestCopy_leavesAFullBtrfsAfterWritesHaveFailed(t *testing.T) {
+	disk := labtest.Disk(t, "btrfs", t.TempDir())
+	synctest.Test(t, func(t *testing.T) {
+		from, to := machineIn(t, "n1", disk), newMachine(t, "n2")
+		from.write("current")
+		const fill = `sync -f .; for size in 64M 1M 4K; do while fallocate -l $size "$(mktemp -p "$0")"; do :; done; done
+			sync -f .; ! dd if=/dev/zero of=file bs=4M count=1 conv=notrunc`
+		cmd := exec.Command("sh", "-c", fill, disk)
+		cmd.Dir = from.dataDir()
+		must(t, cmd.Run())
+		for _, pass := range []localvolume.Pass{{Attempt: "a", Live: true}, {Attempt: "a", Continues: true}} {
+			must(t, Copy(t.Context(), "data", from.Node, to.Node, pass, func(int64) {}))
+		}
+		must(t, to.Install(t.Context(), "data", "a"))
+		want, err := os.ReadFile(from.dataDir() + "/file")
+		must(t, err)
+		to.wantContent(string(want))
+	})
+}
+
+func TestRound_keepsNoSnapshotInAProject(t *testing.T) {
+	for file, want := range map[string]int{"shop/compose.yaml": 1, "compose.yaml": 0} {
+		disk := labtest.Disk(t, "btrfs", t.TempDir())
+		must(t, errors.Join(os.MkdirAll(disk+"/shop/data", 0o700), os.WriteFile(disk+"/"+file, nil, 0o600)))
+		withMachines(t, func(t *testing.T, from, to *machine) {
+			s := testStandby()
+			s.Tokens = map[string]string{disk + "/shop/data": ""}
+			cost, err := RenewStandby(t.Context(), s, from.Node, to.Node)
+			if got, _ := filepath.Glob(disk + "/.skep-*/snapshot"); len(got) != want || err != nil {
+				t.Errorf("with %s, the snapshots are %v: %v; %s", file, got, err, cost.NoSnapshot)
+			}
+		})
+	}
+}

@@ -147,8 +147,11 @@ func (s *Server) export(w http.ResponseWriter, r *http.Request, name string) err
 	if isLive || continues {
 		err = source.workIn(s.staging.renew(s.workArea(v.storage), key))
 	}
-	if err == nil && (isLive || (continues && source.subvolume != "")) {
+	if err == nil && isLive {
 		err = retryWithoutSnapshot(o.preparePass)
+	} else if err == nil && continues && source.subvolume != "" {
+		err = source.Mark(ctx)
+		_ = o.preparePass() // without a snapshot, the last pass reads the live files
 	}
 	if err != nil {
 		return err

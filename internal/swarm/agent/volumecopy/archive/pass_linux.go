@@ -318,19 +318,25 @@ func versionOf(st *unix.Stat_t) uint64 {
 }
 
 func (p *pass) checkUnchanged(ctx context.Context) error {
-	var root unix.Stat_t
-	if err := unix.Lstat(p.Root, &root); err != nil {
-		return err
-	}
-	now := versionOf(&root)
-	err := (&walker{visit: func(_ file, st *unix.Stat_t) error {
-		now += versionOf(st)
-		return p.keepAlive()
-	}}).walk(ctx, p.Root)
+	now, err := sumVersions(ctx, p.Root, p.keepAlive)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && now != p.versions) {
 		return ErrChanged
 	}
 	return err
+}
+
+// sumVersions returns pass.versions for a tree. It calls afterEach for each file.
+func sumVersions(ctx context.Context, tree string, afterEach func() error) (uint64, error) {
+	var root unix.Stat_t
+	if err := unix.Lstat(tree, &root); err != nil {
+		return 0, err
+	}
+	sum := versionOf(&root)
+	err := (&walker{visit: func(_ file, st *unix.Stat_t) error {
+		sum += versionOf(st)
+		return afterEach()
+	}}).walk(ctx, tree)
+	return sum, err
 }
 
 // keepAlive sends something if nothing may have been sent for a while. It returns the first error of the pass.

@@ -39,6 +39,8 @@ type Sender struct {
 
 	// receiver is the directory of Extract during a Clone. It gets reflinks of large files.
 	receiver string
+	// marked is the sum of the versions of all files at the latest Mark.
+	marked uint64
 	// settled is a time in nanoseconds. If the change time of a file is older, its next write will change that.
 	settled int64
 }
@@ -97,6 +99,13 @@ func (w *timedWriter) Write(p []byte) (int, error) {
 	return w.Writer.Write(p)
 }
 
+// Mark is called before the snapshot for SendLast is taken, and notes the versions of the live files. Those in the
+// snapshot cannot stand in for them: on a full disk, a write that fails changes the times of its file only in memory.
+func (s *Sender) Mark(ctx context.Context) (err error) {
+	s.marked, err = sumVersions(ctx, s.Root, ctx.Err)
+	return err
+}
+
 // SendLast makes the last pass, and writes nothing to disk. It then checks that no file has changed, and calls confirm.
 // If either fails, the stream stays incomplete, so that Extract rejects it.
 func (s *Sender) SendLast(ctx context.Context, w io.Writer, confirm func() error) error {
@@ -105,6 +114,9 @@ func (s *Sender) SendLast(ctx context.Context, w io.Writer, confirm func() error
 		return err
 	}
 	p.out.flush() // the receiver works meanwhile
+	if s.Snapshot != "" {
+		p.versions = s.marked
+	}
 	if err := p.checkUnchanged(ctx); err != nil {
 		return err
 	}
