@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -98,6 +99,9 @@ func (d *nodeDaemon) dirs() []string {
 	dirs := []string{d.cfg.Node.Dir, d.cfg.RunDir}
 	if engine := d.diskStatus().Dir; engine != "" {
 		dirs = append(dirs, engine)
+		if volumes, err := filepath.EvalSymlinks(filepath.Join(engine, "volumes")); err == nil { // they may have their own disk
+			dirs = append(dirs, volumes)
+		}
 	}
 	return dirs
 }

@@ -74,6 +74,9 @@ func TestBtrfs_takesOverTheDataOfAMachine(t *testing.T) {
 	s.waitForReason(t, "guest", "skep volume failover")
 	s.skepVolume(t, "failover", "guest")
 	s.wantNote(t, "guest.1", note)
+
+	s.run(t, s.n2, "sh", "-c", `while fallocate -l 8M "$(mktemp -p "$0")"; do :; done`, volumes)
+	eventually(t, func() error { return contains(s.shell(t, s.dir, "skep doctor 2>&1 || :"), "The disk with "+volumes) })
 }
 
 // enableLiveRestore lets containers outlive the engine, as the manual advises. Each machine has its own /etc/docker.
