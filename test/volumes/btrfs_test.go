@@ -66,10 +66,14 @@ func TestBtrfs_takesOverTheDataOfAMachine(t *testing.T) {
 	}
 
 	// The machine now has its standbys on another file system than its volumes.
-	s.update(t, "db", "--label-add", "skep.standby=1s")
+	s.update(t, "db", "--label-add", "skep.standby=24h")
 	s.update(t, "guest", "--label-add", "skep.standby=1s")
-	s.waitForStandby(t, "data", s.n3, time.Now())
+	s.waitForStandby(t, "data", s.n3, time.Unix(1, 0))
 	s.waitForStandby(t, "guest", s.n2, time.Now())
+	const snapshots = `ls -d $0/*/skep-staging/*/snapshot 2>/dev/null || echo none`
+	must(t, contains(s.run(t, s.n2, "sh", "-c", snapshots, volumes), "/snapshot"))
+	s.update(t, "db", "--label-rm", "skep.standby")
+	eventually(t, func() error { return contains(s.run(t, s.n2, "sh", "-c", snapshots, volumes), "none") })
 	s.powerOff(t, s.n3)
 	s.waitForReason(t, "guest", "skep volume failover")
 	s.skepVolume(t, "failover", "guest")

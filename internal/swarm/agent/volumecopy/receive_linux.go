@@ -243,7 +243,7 @@ func syncDirs(paths ...string) error {
 }
 
 // discard removes the staged data of an attempt, or of any attempt if that is empty. The source of a move has its
-// index and its snapshot there.
+// index and its snapshot there, and so has the home of a standby, under the standby's ID.
 func (s *Server) discard(ctx context.Context, name, attempt string) error {
 	if s.unreadable != "" {
 		return nil

@@ -15,6 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -185,6 +187,9 @@ func TestRound_keepsOneSnapshotWhileItIsUsefulAndThereIsRoom(t *testing.T) {
 		p.wantRound(1)
 		p.home.startDaemon()
 		p.wantSnapshots(0)
+		p.wantRound(1)
+		must(t, p.home.Discard(t.Context(), testStandby().ID, ""))
+		p.wantSnapshots(0)
 
 		p.wantRound(1)
 		free, reserve, err := spaceOf(p.home.root)
@@ -268,6 +273,7 @@ func TestCopy_leavesAFullBtrfsAfterWritesHaveFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to := machineIn(t, "n1", disk), newMachine(t, "n2")
 		from.write("current")
+		must(t, unix.Setxattr(from.dataDir(), "btrfs.compression", []byte("zlib"), 0)) // the target has no such attribute
 		const fill = `sync -f .; for size in 64M 1M 4K; do while fallocate -l $size "$(mktemp -p "$0")"; do :; done; done
 			sync -f .; ! dd if=/dev/zero of=file bs=4M count=1 conv=notrunc`
 		cmd := exec.Command("sh", "-c", fill, disk)

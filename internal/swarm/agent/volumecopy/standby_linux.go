@@ -299,22 +299,28 @@ func (b standby) locate(m manifest, name string) (i int, path string) {
 	return i, path
 }
 
-// checkLayout returns an error unless a copy has the names and sizes of a manifest.
-func checkLayout(ctx context.Context, copyDir string, m manifest) (err error) {
-	for i := 0; i < len(m.Digests) && err == nil; i++ {
-		err = archive.Check(ctx, treeOf(copyDir, i), archive.Digest{Layout: m.Digests[i].Layout})
+// checkLayout returns an error unless a copy has the names and sizes of a manifest, in some of its volumes.
+func checkLayout(ctx context.Context, copyDir string, m manifest, volumes []string) error {
+	for i := range min(len(m.Digests), len(m.Volumes)) {
+		if !slices.ContainsFunc(volumes, func(name string) bool { return isWithin(name, m.Volumes[i]) }) {
+			continue
+		}
+		if err := archive.Check(ctx, treeOf(copyDir, i), archive.Digest{Layout: m.Digests[i].Layout}); err != nil {
+			return fmt.Errorf("%s: %w; import a backup, or what is left on that node: tar -cC %s . | skep volume import %[1]s",
+				m.Volumes[i], err, treeOf(copyDir, i))
+		}
 	}
-	return err
+	return nil
 }
 
 // install is localvolume.Standbys.InstallStandby. It uses up the spare, and stages all volumes before it replaces any.
 func (b standby) install(ctx context.Context, asOlder, setsAside bool) (time.Time, error) {
 	m := readManifest(b.current)
-	hasSpare := b.spareGeneration(m.Volumes) != "" && checkLayout(ctx, b.spare, m) == nil
+	hasSpare := b.spareGeneration(m.Volumes) != "" && checkLayout(ctx, b.spare, m, m.Volumes) == nil
 	// An older copy is kept even if it is damaged: no service will run on it unasked.
-	if err := checkLayout(ctx, b.current, m); err != nil && !asOlder {
+	if err := checkLayout(ctx, b.current, m, b.names); err != nil && !asOlder {
 		if !hasSpare {
-			return m.Time, immovableError(fmt.Sprintf("%v; import a backup, or save what is left from %s", err, b.current))
+			return m.Time, immovableError(err.Error())
 		}
 		if err := cmp.Or(writeManifest(b.spare, m), exchange(b.spare, b.current), syncDirs(b.dir)); err != nil {
 			return m.Time, err

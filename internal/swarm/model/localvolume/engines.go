@@ -43,6 +43,7 @@ type Engines interface {
 	// nil, the data survives a power cut.
 	Install(ctx context.Context, node, volume, attempt string) error
 	// Discard removes the staged data of an attempt, if there is any. The attempt installs nothing afterwards.
+	// With the ID of a standby for the volume, and no attempt, it removes what the home keeps between rounds.
 	Discard(ctx context.Context, node, volume, attempt string) error
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -29,7 +30,9 @@ func (m mirror) fromSnapshot() (read int64) {
 	_, err := m.Send(m.t.Context(), &stream)
 	read = bytesRead(m.t) - before
 	must(m.t, errors.Join(err, Extract(m.t.Context(), &stream, m.target, 0)))
-	m.wantTree(describe(m.t, m.Root))
+	want := describe(m.t, m.Root)
+	maps.DeleteFunc(want, func(key, _ string) bool { return strings.HasSuffix(key, " btrfs.compression") })
+	m.wantTree(want)
 	if previous != "" {
 		must(m.t, btrfs.Remove(filepath.Dir(previous)))
 	}

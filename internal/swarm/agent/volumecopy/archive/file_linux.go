@@ -67,6 +67,9 @@ func (f file) metadata(st *unix.Stat_t, buf []byte) (*metadata, error) {
 		return nil, fmt.Errorf("list extended attributes: %w", err)
 	}
 	for name := range strings.FieldsFuncSeq(string(buf[:size]), func(r rune) bool { return r == 0 }) {
+		if strings.HasPrefix(name, "btrfs.") { // it shows a flag of chattr, which other file systems would refuse
+			continue
+		}
 		size, err := f.getXattr(name, buf[:maxXattr])
 		if err != nil {
 			return nil, fmt.Errorf("read extended attribute %q: %w", name, err)

@@ -72,7 +72,7 @@ func (m mirror) capture(thawed func(*Capture)) {
 }
 
 // wantTree checks the receiver's tree against a description, and against the sender's digest.
-func (m mirror) wantTree(want any) {
+func (m mirror) wantTree(want map[string]string) {
 	m.t.Helper()
 	if diff := cmp.Diff(want, describe(m.t, filepath.Join(m.target, TreeName))); diff != "" {
 		m.t.Fatal(diff)

@@ -187,13 +187,20 @@ func (c Controller) end(ctx context.Context, s step) (err error) {
 	if err != nil {
 		return err
 	}
+	if names := s.standby.Volumes(); s.action == remove && len(names) > 0 {
+		_ = c.Engines.Discard(ctx, c.homeOf(names[0]).ID, s.standby.ID, "") // or else its snapshot there expires
+	}
 	return c.Store.Update(ctx, write)
+}
+
+func (c Controller) homeOf(volume string) localvolume.Node {
+	return cmp.Or(volumes.Get(c.Store.View(), volume), &localvolume.Record{}).Node
 }
 
 // checkHomes returns an error if a home does not confirm that it has the data. Its record may not show a loss yet.
 func (c Controller) checkHomes(ctx context.Context, s *localvolume.Standby) error {
 	for name, token := range s.Tokens {
-		home := cmp.Or(volumes.Get(c.Store.View(), name), &localvolume.Record{}).Node
+		home := c.homeOf(name)
 		if found, err := c.Engines.Inspect(ctx, home.ID, name); err != nil || found.Token != token {
 			return cmp.Or(err, fmt.Errorf("volume %s has vanished from %s", name, home))
 		}
