@@ -224,7 +224,7 @@ func (im *Images) saveShared(ctx context.Context, from source, platform ocispec.
 func saveUnchecked(ctx context.Context, from *engine.Engine, name string, omitted int) (io.ReadCloser, error) {
 	query := url.Values{"names": {name}, OmitLayersParam: {fmt.Sprint(omitted)}}
 	ctx, stop := engineContext(ctx, from)
-	resp, err := from.Do(ctx, engine.Request{Method: http.MethodGet, Path: "/images/get", Query: query})
+	resp, err := from.Do(ctx, engine.Request{Method: http.MethodGet, Path: "/images/get", Query: query}) //nolint:bodyclose // the caller does
 	if err == nil && resp.StatusCode >= 400 {
 		err = engine.ReadError(resp)
 	}
