@@ -26,7 +26,10 @@ func TestPolicies(t *testing.T) {
 
 func (s *swarm) testEmptyCopies(t *testing.T) {
 	for _, n := range s.nodes() {
-		s.docker(t, "volume", "create", n.Name+"/empty")
+		eventually(t, func() error { // the manager learns the name of an engine a moment after its node has joined
+			_, err := s.cli.Output(s.manager.api, s.dir, "volume", "create", n.Name+"/empty")
+			return err
+		})
 	}
 	s.create(t, "empty", "empty")
 	s.wantNote(t, "empty.1", "")
