@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 )
 
 // Finding is one problem.
@@ -20,6 +21,19 @@ type Finding struct {
 	Peer string `json:",omitempty"`
 	// Cause says what is wrong, and Remedy what to do about it. Both are whole sentences.
 	Cause, Remedy string
+	// Subject names what has the problem, if Check, Node and Peer do not: "service shop_db". Unlike Cause, it stays the
+	// same for as long as the problem lasts.
+	Subject string `json:",omitempty"`
+	// Since is when the problem began, or else when it was first seen.
+	Since time.Time `json:",omitzero"`
+	// IsEvent marks something that has happened at Since and needs no repair, such as an automatic failover. It is
+	// advice for a day. The swarm sends one message for it, without waiting, and none at its end.
+	IsEvent bool `json:",omitempty"`
+}
+
+// Key identifies a problem from one examination to the next.
+func (f Finding) Key() string {
+	return strings.Join([]string{string(f.Check), f.Node, f.Peer, f.Subject}, "/")
 }
 
 // Check is the kind of a finding. Programs and metrics may rely on these values.
