@@ -19,6 +19,8 @@ type Report struct {
 	// Swarm is set if the report is about the whole swarm, and not only about one node.
 	Swarm bool
 	Nodes []NodeSummary
+	// IsLeader and HasNoLeader describe the manager that has made the report. Only [Doctor.Watch] sets them.
+	IsLeader, HasNoLeader bool `json:"-"`
 }
 
 // NodeSummary describes a node in a Report.

@@ -29,6 +29,9 @@ type Finding struct {
 	// IsEvent marks something that has happened at Since and needs no repair, such as an automatic failover. It is
 	// advice for a day. The swarm sends one message for it, without waiting, and none at its end.
 	IsEvent bool `json:",omitempty"`
+	// IsReboot marks a fault that looks like an ordinary reboot: a node has announced its shutdown, and no service has
+	// stopped for it. It needs a message only if it lasts longer than a reboot does.
+	IsReboot bool `json:",omitempty"`
 }
 
 // Key identifies a problem from one examination to the next.
