@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/daemon/apiserver"
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/docker/dockerapi"
@@ -26,6 +27,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/executor/docker"
 	"github.com/skep/skep/internal/swarm/agent/freezer"
 	"github.com/skep/skep/internal/swarm/agent/imagegc"
+	"github.com/skep/skep/internal/swarm/agent/lease"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/api/drainapi"
@@ -142,7 +144,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	return d.run(ctx, server, d.withImageGC(node.Components{
 		Describe:           withPlugins(describer.Describe, d.plugins),
 		DescriptionChanged: d.ports.ConflictsChanged(), PortConflicts: d.portConflicts,
-		Executor: d.executor, Networks: d.networks, Subnets: hostnet.Subnets,
+		Executor: d.executor, Leases: d.leases, Networks: d.networks, Subnets: hostnet.Subnets,
 		EngineAPI: d.engineAPI(), Engines: d.engines, Audit: records, ResolveImage: d.handler.Images().ResolveAwaited,
 	}))
 }
@@ -170,6 +172,7 @@ type nodeDaemon struct {
 	doctor     *doctor.Doctor
 	journal    *faultlog.Journal
 	volumes    *volumecopy.Server
+	leases     *lease.Keeper
 	users      *userEndpoints
 	ownManager *tunnel.Listener // accepts only this node's own manager
 	handler    *engineproxy.Proxy
@@ -209,7 +212,10 @@ func assemble(
 		tasks.Pulling = d.images.Pulling
 	}
 	examiner := engineproxy.Doctor{Warnings: d.warnings}
-	d.ports, d.dataPlane = openNetworks(cfg)
+	d.ports, d.dataPlane = openNetworks(cfg, func(home, id string) bool { return d.leases.Vouches(home, id) })
+	tasks.GuardStart = func(ctx context.Context, t *swarmv1.Task, start func() error) error {
+		return d.leases.Start(ctx, t, start)
+	}
 	tasks.Ingress = d.ports
 	if plane := d.dataPlane; plane != nil {
 		tasks.Carrier, d.networks = plane, networks{plane}
@@ -220,12 +226,18 @@ func assemble(
 	if err != nil {
 		return nil, err
 	}
+	d.leases = lease.New(lease.Config{
+		Ask: d.node.Leases, Fences: d.executor, File: filepath.Join(cfg.RunDir, "leases"), Findings: cfg.Node.Findings,
+		AskWitness: func(ctx context.Context, nodeID, id string) bool {
+			return d.dataPlane != nil && d.dataPlane.AskWitness(ctx, nodeID, id)
+		},
+	})
 	provide := func(ctx context.Context, name string) (func(), error) {
 		return d.executor.Provide(ctx, name, d.node.FindNetwork)
 	}
 	d.volumes, err = volumecopy.NewServer(volumecopy.Config{
 		Address: cfg.Engine, Dial: credentials.Dial, Writable: cfg.EngineAPI == engineproxy.Full,
-		Freezer: containers, RunDir: cfg.RunDir, PullImage: d.executor.PullImage, Logger: cfg.Logger,
+		Freezer: containers, RunDir: cfg.RunDir, PullImage: d.executor.PullImage, ReadLeases: d.leases.Read, Logger: cfg.Logger,
 	})
 	if err != nil {
 		return nil, err
@@ -278,7 +290,7 @@ func assemble(
 
 // openNetworks creates the ingress and the data plane. They refer to each other, so kernel is
 // completed afterwards. The data plane is nil if this machine cannot run overlay networks.
-func openNetworks(cfg DaemonConfig) (*ingress.Ingress, *network.DataPlane) {
+func openNetworks(cfg DaemonConfig, vouches func(homeID, leaseID string) bool) (*ingress.Ingress, *network.DataPlane) {
 	kernel := new(kernelPorts)
 	ports := ingress.New(ingress.Config{
 		AwaitTasks: kernel.awaitTasks, Forward: kernel.forward, Machine: network.Machine{},
@@ -292,7 +304,7 @@ func openNetworks(cfg DaemonConfig) (*ingress.Ingress, *network.DataPlane) {
 	}
 	plane, err := network.New(network.Config{
 		Dir: filepath.Join(cfg.Node.Dir, "network"), RunDir: filepath.Join(cfg.RunDir, "network"),
-		Ports: ports, Findings: cfg.Node.Findings, Logger: cfg.Logger,
+		Ports: ports, Vouches: vouches, Findings: cfg.Node.Findings, Logger: cfg.Logger,
 	})
 	if err != nil {
 		cfg.Logger.Warn("overlay networks are disabled on this node", "err", err,
@@ -369,6 +381,7 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	running.Go(func() { d.describer.Run(serving) })
 	running.Go(func() { d.engines.Run(serving) })
 	running.Go(func() { d.volumes.Run(serving) })
+	running.Go(func() { d.leases.Run(serving) })
 	running.Go(func() { d.serveManagers(serving, d.ownManager, d.handler.OwnManagerHandler(d.cfg.EngineAPI)) })
 	running.Go(func() { d.doctor.Run(serving) })
 	running.Go(func() { memtrim.Run(serving) })

@@ -627,6 +627,184 @@ func (x *VolumeRemovedResponse) GetEnded() bool {
 	return false
 }
 
+type LeasesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeasesRequest) Reset() {
+	*x = LeasesRequest{}
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeasesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeasesRequest) ProtoMessage() {}
+
+func (x *LeasesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeasesRequest.ProtoReflect.Descriptor instead.
+func (*LeasesRequest) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{12}
+}
+
+type LeasesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The leases of which the caller is the home, and those of which it has the standby.
+	Held      []*Lease `protobuf:"bytes,1,rep,name=held,proto3" json:"held,omitempty"`
+	Witnessed []*Lease `protobuf:"bytes,2,rep,name=witnessed,proto3" json:"witnessed,omitempty"`
+	// The caller's tasks with local data that may serve without a lease.
+	FreeTaskIds []string `protobuf:"bytes,3,rep,name=free_task_ids,json=freeTaskIds,proto3" json:"free_task_ids,omitempty"`
+	// Set while the data of a held lease is being moved.
+	Moving        bool `protobuf:"varint,4,opt,name=moving,proto3" json:"moving,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeasesResponse) Reset() {
+	*x = LeasesResponse{}
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeasesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeasesResponse) ProtoMessage() {}
+
+func (x *LeasesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeasesResponse.ProtoReflect.Descriptor instead.
+func (*LeasesResponse) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *LeasesResponse) GetHeld() []*Lease {
+	if x != nil {
+		return x.Held
+	}
+	return nil
+}
+
+func (x *LeasesResponse) GetWitnessed() []*Lease {
+	if x != nil {
+		return x.Witnessed
+	}
+	return nil
+}
+
+func (x *LeasesResponse) GetFreeTaskIds() []string {
+	if x != nil {
+		return x.FreeTaskIds
+	}
+	return nil
+}
+
+func (x *LeasesResponse) GetMoving() bool {
+	if x != nil {
+		return x.Moving
+	}
+	return false
+}
+
+type Lease struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The other node of the lease.
+	PeerId string `protobuf:"bytes,2,opt,name=peer_id,json=peerId,proto3" json:"peer_id,omitempty"`
+	// False if the lease is revoked.
+	Valid bool `protobuf:"varint,3,opt,name=valid,proto3" json:"valid,omitempty"`
+	// The tasks that may serve only under this lease. Only the home gets them.
+	TaskIds       []string `protobuf:"bytes,4,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Lease) Reset() {
+	*x = Lease{}
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Lease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Lease) ProtoMessage() {}
+
+func (x *Lease) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Lease.ProtoReflect.Descriptor instead.
+func (*Lease) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Lease) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Lease) GetPeerId() string {
+	if x != nil {
+		return x.PeerId
+	}
+	return ""
+}
+
+func (x *Lease) GetValid() bool {
+	if x != nil {
+		return x.Valid
+	}
+	return false
+}
+
+func (x *Lease) GetTaskIds() []string {
+	if x != nil {
+		return x.TaskIds
+	}
+	return nil
+}
+
 type NodeVolumeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
@@ -636,7 +814,7 @@ type NodeVolumeRequest struct {
 
 func (x *NodeVolumeRequest) Reset() {
 	*x = NodeVolumeRequest{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[12]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -648,7 +826,7 @@ func (x *NodeVolumeRequest) String() string {
 func (*NodeVolumeRequest) ProtoMessage() {}
 
 func (x *NodeVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[12]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -661,7 +839,7 @@ func (x *NodeVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumeRequest.ProtoReflect.Descriptor instead.
 func (*NodeVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{12}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *NodeVolumeRequest) GetVolume() string {
@@ -683,7 +861,7 @@ type CheckVolumeResponse struct {
 
 func (x *CheckVolumeResponse) Reset() {
 	*x = CheckVolumeResponse{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[13]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -695,7 +873,7 @@ func (x *CheckVolumeResponse) String() string {
 func (*CheckVolumeResponse) ProtoMessage() {}
 
 func (x *CheckVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[13]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -708,7 +886,7 @@ func (x *CheckVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckVolumeResponse.ProtoReflect.Descriptor instead.
 func (*CheckVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{13}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CheckVolumeResponse) GetNeeded() bool {
@@ -733,7 +911,7 @@ type NodeVolumeRemovedResponse struct {
 
 func (x *NodeVolumeRemovedResponse) Reset() {
 	*x = NodeVolumeRemovedResponse{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[14]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -745,7 +923,7 @@ func (x *NodeVolumeRemovedResponse) String() string {
 func (*NodeVolumeRemovedResponse) ProtoMessage() {}
 
 func (x *NodeVolumeRemovedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[14]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -758,7 +936,7 @@ func (x *NodeVolumeRemovedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumeRemovedResponse.ProtoReflect.Descriptor instead.
 func (*NodeVolumeRemovedResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{14}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{17}
 }
 
 type FailOverRequest struct {
@@ -770,7 +948,7 @@ type FailOverRequest struct {
 
 func (x *FailOverRequest) Reset() {
 	*x = FailOverRequest{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[15]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -782,7 +960,7 @@ func (x *FailOverRequest) String() string {
 func (*FailOverRequest) ProtoMessage() {}
 
 func (x *FailOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[15]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -795,7 +973,7 @@ func (x *FailOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailOverRequest.ProtoReflect.Descriptor instead.
 func (*FailOverRequest) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{15}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FailOverRequest) GetVolume() string {
@@ -815,7 +993,7 @@ type FailOverResponse struct {
 
 func (x *FailOverResponse) Reset() {
 	*x = FailOverResponse{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[16]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -827,7 +1005,7 @@ func (x *FailOverResponse) String() string {
 func (*FailOverResponse) ProtoMessage() {}
 
 func (x *FailOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[16]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -840,7 +1018,7 @@ func (x *FailOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailOverResponse.ProtoReflect.Descriptor instead.
 func (*FailOverResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{16}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FailOverResponse) GetStandby() []byte {
@@ -888,7 +1066,18 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"everywhere\x18\x03 \x01(\bR\n" +
 	"everywhere\"-\n" +
 	"\x15VolumeRemovedResponse\x12\x14\n" +
-	"\x05ended\x18\x01 \x01(\bR\x05ended\"+\n" +
+	"\x05ended\x18\x01 \x01(\bR\x05ended\"\x0f\n" +
+	"\rLeasesRequest\"\x9e\x01\n" +
+	"\x0eLeasesResponse\x12\"\n" +
+	"\x04held\x18\x01 \x03(\v2\x0e.skep.v1.LeaseR\x04held\x12,\n" +
+	"\twitnessed\x18\x02 \x03(\v2\x0e.skep.v1.LeaseR\twitnessed\x12\"\n" +
+	"\rfree_task_ids\x18\x03 \x03(\tR\vfreeTaskIds\x12\x16\n" +
+	"\x06moving\x18\x04 \x01(\bR\x06moving\"a\n" +
+	"\x05Lease\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
+	"\apeer_id\x18\x02 \x01(\tR\x06peerId\x12\x14\n" +
+	"\x05valid\x18\x03 \x01(\bR\x05valid\x12\x19\n" +
+	"\btask_ids\x18\x04 \x03(\tR\ataskIds\"+\n" +
 	"\x11NodeVolumeRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\"K\n" +
 	"\x13CheckVolumeResponse\x12\x16\n" +
@@ -907,10 +1096,11 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"\x03Use\x12\x19.skep.v1.UseVolumeRequest\x1a\x1a.skep.v1.UseVolumeResponse\x12E\n" +
 	"\x06GiveUp\x12\x1c.skep.v1.GiveUpVolumeRequest\x1a\x1d.skep.v1.GiveUpVolumeResponse\x12?\n" +
 	"\bFailOver\x12\x18.skep.v1.FailOverRequest\x1a\x19.skep.v1.FailOverResponse\x12H\n" +
-	"\aRemoved\x12\x1d.skep.v1.VolumeRemovedRequest\x1a\x1e.skep.v1.VolumeRemovedResponse2\x9b\x01\n" +
+	"\aRemoved\x12\x1d.skep.v1.VolumeRemovedRequest\x1a\x1e.skep.v1.VolumeRemovedResponse2\xd6\x01\n" +
 	"\vNodeVolumes\x12A\n" +
 	"\x05Check\x12\x1a.skep.v1.NodeVolumeRequest\x1a\x1c.skep.v1.CheckVolumeResponse\x12I\n" +
-	"\aRemoved\x12\x1a.skep.v1.NodeVolumeRequest\x1a\".skep.v1.NodeVolumeRemovedResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
+	"\aRemoved\x12\x1a.skep.v1.NodeVolumeRequest\x1a\".skep.v1.NodeVolumeRemovedResponse\x129\n" +
+	"\x06Leases\x12\x16.skep.v1.LeasesRequest\x1a\x17.skep.v1.LeasesResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
 
 var (
 	file_api_skep_v1_volumes_proto_rawDescOnce sync.Once
@@ -924,7 +1114,7 @@ func file_api_skep_v1_volumes_proto_rawDescGZIP() []byte {
 	return file_api_skep_v1_volumes_proto_rawDescData
 }
 
-var file_api_skep_v1_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_api_skep_v1_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_api_skep_v1_volumes_proto_goTypes = []any{
 	(*ListVolumesRequest)(nil),        // 0: skep.v1.ListVolumesRequest
 	(*ListVolumesResponse)(nil),       // 1: skep.v1.ListVolumesResponse
@@ -938,36 +1128,43 @@ var file_api_skep_v1_volumes_proto_goTypes = []any{
 	(*GiveUpVolumeResponse)(nil),      // 9: skep.v1.GiveUpVolumeResponse
 	(*VolumeRemovedRequest)(nil),      // 10: skep.v1.VolumeRemovedRequest
 	(*VolumeRemovedResponse)(nil),     // 11: skep.v1.VolumeRemovedResponse
-	(*NodeVolumeRequest)(nil),         // 12: skep.v1.NodeVolumeRequest
-	(*CheckVolumeResponse)(nil),       // 13: skep.v1.CheckVolumeResponse
-	(*NodeVolumeRemovedResponse)(nil), // 14: skep.v1.NodeVolumeRemovedResponse
-	(*FailOverRequest)(nil),           // 15: skep.v1.FailOverRequest
-	(*FailOverResponse)(nil),          // 16: skep.v1.FailOverResponse
+	(*LeasesRequest)(nil),             // 12: skep.v1.LeasesRequest
+	(*LeasesResponse)(nil),            // 13: skep.v1.LeasesResponse
+	(*Lease)(nil),                     // 14: skep.v1.Lease
+	(*NodeVolumeRequest)(nil),         // 15: skep.v1.NodeVolumeRequest
+	(*CheckVolumeResponse)(nil),       // 16: skep.v1.CheckVolumeResponse
+	(*NodeVolumeRemovedResponse)(nil), // 17: skep.v1.NodeVolumeRemovedResponse
+	(*FailOverRequest)(nil),           // 18: skep.v1.FailOverRequest
+	(*FailOverResponse)(nil),          // 19: skep.v1.FailOverResponse
 }
 var file_api_skep_v1_volumes_proto_depIdxs = []int32{
-	0,  // 0: skep.v1.Volumes.List:input_type -> skep.v1.ListVolumesRequest
-	2,  // 1: skep.v1.Volumes.Move:input_type -> skep.v1.MoveVolumeRequest
-	4,  // 2: skep.v1.Volumes.CancelMove:input_type -> skep.v1.CancelMoveRequest
-	6,  // 3: skep.v1.Volumes.Use:input_type -> skep.v1.UseVolumeRequest
-	8,  // 4: skep.v1.Volumes.GiveUp:input_type -> skep.v1.GiveUpVolumeRequest
-	15, // 5: skep.v1.Volumes.FailOver:input_type -> skep.v1.FailOverRequest
-	10, // 6: skep.v1.Volumes.Removed:input_type -> skep.v1.VolumeRemovedRequest
-	12, // 7: skep.v1.NodeVolumes.Check:input_type -> skep.v1.NodeVolumeRequest
-	12, // 8: skep.v1.NodeVolumes.Removed:input_type -> skep.v1.NodeVolumeRequest
-	1,  // 9: skep.v1.Volumes.List:output_type -> skep.v1.ListVolumesResponse
-	3,  // 10: skep.v1.Volumes.Move:output_type -> skep.v1.MoveVolumeResponse
-	5,  // 11: skep.v1.Volumes.CancelMove:output_type -> skep.v1.CancelMoveResponse
-	7,  // 12: skep.v1.Volumes.Use:output_type -> skep.v1.UseVolumeResponse
-	9,  // 13: skep.v1.Volumes.GiveUp:output_type -> skep.v1.GiveUpVolumeResponse
-	16, // 14: skep.v1.Volumes.FailOver:output_type -> skep.v1.FailOverResponse
-	11, // 15: skep.v1.Volumes.Removed:output_type -> skep.v1.VolumeRemovedResponse
-	13, // 16: skep.v1.NodeVolumes.Check:output_type -> skep.v1.CheckVolumeResponse
-	14, // 17: skep.v1.NodeVolumes.Removed:output_type -> skep.v1.NodeVolumeRemovedResponse
-	9,  // [9:18] is the sub-list for method output_type
-	0,  // [0:9] is the sub-list for method input_type
-	0,  // [0:0] is the sub-list for extension type_name
-	0,  // [0:0] is the sub-list for extension extendee
-	0,  // [0:0] is the sub-list for field type_name
+	14, // 0: skep.v1.LeasesResponse.held:type_name -> skep.v1.Lease
+	14, // 1: skep.v1.LeasesResponse.witnessed:type_name -> skep.v1.Lease
+	0,  // 2: skep.v1.Volumes.List:input_type -> skep.v1.ListVolumesRequest
+	2,  // 3: skep.v1.Volumes.Move:input_type -> skep.v1.MoveVolumeRequest
+	4,  // 4: skep.v1.Volumes.CancelMove:input_type -> skep.v1.CancelMoveRequest
+	6,  // 5: skep.v1.Volumes.Use:input_type -> skep.v1.UseVolumeRequest
+	8,  // 6: skep.v1.Volumes.GiveUp:input_type -> skep.v1.GiveUpVolumeRequest
+	18, // 7: skep.v1.Volumes.FailOver:input_type -> skep.v1.FailOverRequest
+	10, // 8: skep.v1.Volumes.Removed:input_type -> skep.v1.VolumeRemovedRequest
+	15, // 9: skep.v1.NodeVolumes.Check:input_type -> skep.v1.NodeVolumeRequest
+	15, // 10: skep.v1.NodeVolumes.Removed:input_type -> skep.v1.NodeVolumeRequest
+	12, // 11: skep.v1.NodeVolumes.Leases:input_type -> skep.v1.LeasesRequest
+	1,  // 12: skep.v1.Volumes.List:output_type -> skep.v1.ListVolumesResponse
+	3,  // 13: skep.v1.Volumes.Move:output_type -> skep.v1.MoveVolumeResponse
+	5,  // 14: skep.v1.Volumes.CancelMove:output_type -> skep.v1.CancelMoveResponse
+	7,  // 15: skep.v1.Volumes.Use:output_type -> skep.v1.UseVolumeResponse
+	9,  // 16: skep.v1.Volumes.GiveUp:output_type -> skep.v1.GiveUpVolumeResponse
+	19, // 17: skep.v1.Volumes.FailOver:output_type -> skep.v1.FailOverResponse
+	11, // 18: skep.v1.Volumes.Removed:output_type -> skep.v1.VolumeRemovedResponse
+	16, // 19: skep.v1.NodeVolumes.Check:output_type -> skep.v1.CheckVolumeResponse
+	17, // 20: skep.v1.NodeVolumes.Removed:output_type -> skep.v1.NodeVolumeRemovedResponse
+	13, // 21: skep.v1.NodeVolumes.Leases:output_type -> skep.v1.LeasesResponse
+	12, // [12:22] is the sub-list for method output_type
+	2,  // [2:12] is the sub-list for method input_type
+	2,  // [2:2] is the sub-list for extension type_name
+	2,  // [2:2] is the sub-list for extension extendee
+	0,  // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_api_skep_v1_volumes_proto_init() }
@@ -981,7 +1178,7 @@ func file_api_skep_v1_volumes_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_skep_v1_volumes_proto_rawDesc), len(file_api_skep_v1_volumes_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -10,7 +10,6 @@ package skepv1
 
 import (
 	context "context"
-
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -374,18 +373,21 @@ var Volumes_ServiceDesc = grpc.ServiceDesc{
 const (
 	NodeVolumes_Check_FullMethodName   = "/skep.v1.NodeVolumes/Check"
 	NodeVolumes_Removed_FullMethodName = "/skep.v1.NodeVolumes/Removed"
+	NodeVolumes_Leases_FullMethodName  = "/skep.v1.NodeVolumes/Leases"
 )
 
 // NodeVolumesClient is the client API for NodeVolumes service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// NodeVolumes is for nodes. A call is about one volume on the calling node.
+// NodeVolumes is for nodes. A call is about the volumes of the calling node.
 type NodeVolumesClient interface {
 	// Check answers from a state that the leader has just confirmed. The caller learns no name of a service or node.
 	Check(ctx context.Context, in *NodeVolumeRequest, opts ...grpc.CallOption) (*CheckVolumeResponse, error)
 	// Removed records that a user has removed the volume.
 	Removed(ctx context.Context, in *NodeVolumeRequest, opts ...grpc.CallOption) (*NodeVolumeRemovedResponse, error)
+	// Leases answers from a state that the leader has just confirmed. That renews the valid leases of the caller.
+	Leases(ctx context.Context, in *LeasesRequest, opts ...grpc.CallOption) (*LeasesResponse, error)
 }
 
 type nodeVolumesClient struct {
@@ -416,16 +418,28 @@ func (c *nodeVolumesClient) Removed(ctx context.Context, in *NodeVolumeRequest, 
 	return out, nil
 }
 
+func (c *nodeVolumesClient) Leases(ctx context.Context, in *LeasesRequest, opts ...grpc.CallOption) (*LeasesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LeasesResponse)
+	err := c.cc.Invoke(ctx, NodeVolumes_Leases_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // NodeVolumesServer is the server API for NodeVolumes service.
 // All implementations must embed UnimplementedNodeVolumesServer
 // for forward compatibility.
 //
-// NodeVolumes is for nodes. A call is about one volume on the calling node.
+// NodeVolumes is for nodes. A call is about the volumes of the calling node.
 type NodeVolumesServer interface {
 	// Check answers from a state that the leader has just confirmed. The caller learns no name of a service or node.
 	Check(context.Context, *NodeVolumeRequest) (*CheckVolumeResponse, error)
 	// Removed records that a user has removed the volume.
 	Removed(context.Context, *NodeVolumeRequest) (*NodeVolumeRemovedResponse, error)
+	// Leases answers from a state that the leader has just confirmed. That renews the valid leases of the caller.
+	Leases(context.Context, *LeasesRequest) (*LeasesResponse, error)
 	mustEmbedUnimplementedNodeVolumesServer()
 }
 
@@ -441,6 +455,9 @@ func (UnimplementedNodeVolumesServer) Check(context.Context, *NodeVolumeRequest)
 }
 func (UnimplementedNodeVolumesServer) Removed(context.Context, *NodeVolumeRequest) (*NodeVolumeRemovedResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Removed not implemented")
+}
+func (UnimplementedNodeVolumesServer) Leases(context.Context, *LeasesRequest) (*LeasesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Leases not implemented")
 }
 func (UnimplementedNodeVolumesServer) mustEmbedUnimplementedNodeVolumesServer() {}
 func (UnimplementedNodeVolumesServer) testEmbeddedByValue()                     {}
@@ -499,6 +516,24 @@ func _NodeVolumes_Removed_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _NodeVolumes_Leases_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LeasesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeVolumesServer).Leases(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeVolumes_Leases_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeVolumesServer).Leases(ctx, req.(*LeasesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // NodeVolumes_ServiceDesc is the grpc.ServiceDesc for NodeVolumes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -513,6 +548,10 @@ var NodeVolumes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Removed",
 			Handler:    _NodeVolumes_Removed_Handler,
+		},
+		{
+			MethodName: "Leases",
+			Handler:    _NodeVolumes_Leases_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -31,6 +31,7 @@ var deployerLabels = map[labelOn]bool{
 	{skeplabel.Rebalance, skeplabel.OnService}:    true,
 	{skeplabel.Drain, skeplabel.OnService}:        true,
 	{skeplabel.VolumePolicy, skeplabel.OnService}: true,
+	{skeplabel.Failover, skeplabel.OnService}:     true,
 	{skeplabel.Standby, skeplabel.OnService}:      true,
 	{skeplabel.SharedData, skeplabel.OnService}:   true,
 	{skeplabel.Data, skeplabel.OnService}:         true,

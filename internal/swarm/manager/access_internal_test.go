@@ -56,6 +56,7 @@ func accessTable() map[string]access {
 		"Heartbeats/Exchange":             forNodes,
 		"Statuses/Report":                 forNodes,
 		"NodeVolumes/Check":               forNodes,
+		"NodeVolumes/Leases":              forNodes,
 		"NodeVolumes/Removed":             forNodes,
 		"Images/IsUnused":                 forNodes,
 		"Images/Resolve":                  forNodes,

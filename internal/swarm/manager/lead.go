@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/roles"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/failovercontroller"
 	"github.com/skep/skep/internal/swarm/manager/volumes/standbycontroller"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumecontroller"
 )
@@ -71,6 +72,7 @@ func (m *Manager) lead(ctx context.Context, s *services) {
 	}
 	if m.cfg.VolumeEngines != nil {
 		work["renew standbys"] = standbycontroller.Controller{Store: m.store, Engines: m.cfg.VolumeEngines, Logger: m.log}.Run
+		work["fail over"] = failovercontroller.Controller{Store: m.store, Engines: m.cfg.VolumeEngines, Logger: m.log}.Run
 	}
 	if m.cfg.Measure != nil {
 		work["scale services"] = autoscaler.New(autoscaler.Config{Store: m.store, Measure: m.cfg.Measure, Logger: m.log}).Run

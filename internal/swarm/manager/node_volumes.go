@@ -47,3 +47,10 @@ func (s *nodeVolumes) Removed(
 		return err
 	})
 }
+
+func (s *nodeVolumes) Leases(ctx context.Context, _ *skepv1.LeasesRequest) (*skepv1.LeasesResponse, error) {
+	if err := s.catchUp(ctx); err != nil {
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	return volumes.LeasesFor(s.store.View(), rpc.CallerFrom(ctx).NodeID), nil
+}

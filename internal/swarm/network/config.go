@@ -20,6 +20,8 @@ type Config struct {
 	Plugins string
 	// Ports manages the ports that the swarm publishes on this node.
 	Ports Ports
+	// Vouches is pathprobe.Config.Vouches.
+	Vouches func(nodeID, leaseID string) bool
 	// Findings gets the problems of this node's networks; nil discards them.
 	Findings *finding.Set
 	Logger   *slog.Logger

@@ -62,3 +62,6 @@ func (*DataPlane) ForwardedPorts() map[ingress.Port][]netip.Addr { return nil }
 
 // Listeners implements ingress.Machine.
 func (Machine) Listeners(string) ([]netip.AddrPort, error) { return nil, errNotLinux }
+
+// AskWitness reports false: no node can be asked.
+func (*DataPlane) AskWitness(context.Context, string, string) bool { return false }

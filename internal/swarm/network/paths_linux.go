@@ -43,7 +43,7 @@ func (p *DataPlane) newProbes() *probes {
 	s := &probes{changed: make(chan struct{}, 1), tunnels: map[pathprobe.Kind]probeTunnel{}}
 	s.keys, _, _ = p.encryption.probeSettings()
 	s.prober = pathprobe.New(pathprobe.Config{
-		Lookup: p.lookupPeer,
+		Lookup: p.lookupPeer, Vouches: p.cfg.Vouches,
 		Self: func() (string, []pathprobe.Key) {
 			p.mu.RLock()
 			id := p.node
@@ -184,6 +184,13 @@ func (p *DataPlane) ProbePaths(ctx context.Context, thorough bool) pathprobe.Sur
 	}
 	survey.Paths = p.probes.prober.Probe(ctx, targets, thorough)
 	return survey
+}
+
+// AskWitness reports whether another node vouches for a lease of this one.
+func (p *DataPlane) AskWitness(ctx context.Context, nodeID, leaseID string) bool {
+	peer, ok := p.lookupPeer(nodeID, pathprobe.VXLAN)
+	target := pathprobe.Target{Peer: peer, Kind: pathprobe.VXLAN, Lease: leaseID}
+	return ok && p.probes.prober.Probe(ctx, []pathprobe.Target{target}, false)[0].Answered > 0
 }
 
 // pathProblems probes the tunnels, and describes their faults.

@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/lease"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -79,7 +80,8 @@ type Components struct {
 	Networks  Networks
 	EngineAPI EngineAPI
 	Engines   Engines
-	Audit     *audit.Log // for the manager
+	Leases    *lease.Keeper // may be nil
+	Audit     *audit.Log    // for the manager
 	// ResolveImage is for the manager; may be nil.
 	ResolveImage manager.ResolveFunc
 	// Subnets returns the subnets that the machine uses, which new networks avoid.

@@ -2,8 +2,15 @@ package node
 
 import (
 	"context"
+	"errors"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/swarm/agent/lease"
 )
 
 // CheckVolume asks the managers about a volume of this node.
@@ -19,4 +26,33 @@ func (n *Node) VolumeRemoved(ctx context.Context, name string) error {
 	request := &skepv1.NodeVolumeRequest{Volume: name}
 	_, err := askManagers(ctx, n, skepv1.NewNodeVolumesClient, skepv1.NodeVolumesClient.Removed, request)
 	return err
+}
+
+// Leases implements lease.Config.Ask. It asks all managers at once, because a lease must not depend on any one of them.
+func (n *Node) Leases(ctx context.Context) (*skepv1.LeasesResponse, error) {
+	if id, known := n.Identity(ctx); known && id == "" {
+		return &skepv1.LeasesResponse{}, nil
+	}
+	n.mu.Lock()
+	m := n.member
+	knowsManagers := m != nil && m.remotes != nil
+	n.mu.Unlock()
+	if !knowsManagers {
+		return nil, ErrNotReady
+	}
+	var first atomic.Pointer[skepv1.LeasesResponse]
+	var sawOld atomic.Bool
+	m.callAll(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		answer, err := skepv1.NewNodeVolumesClient(conn).Leases(ctx, &skepv1.LeasesRequest{})
+		first.CompareAndSwap(nil, answer)
+		sawOld.CompareAndSwap(false, status.Code(err) == codes.Unimplemented)
+		return err
+	}, func(provenManager) {})
+	switch {
+	case first.Load() != nil:
+		return first.Load(), nil
+	case sawOld.Load():
+		return nil, lease.ErrOldManagers
+	}
+	return nil, errors.New("it reaches no manager that has a leader")
 }

@@ -23,6 +23,15 @@ type provenManager struct {
 
 // race makes a call through all managers at once; see [agent.Config].
 func (m *membership) race(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) {
+	m.callAll(ctx, call, func(winner provenManager) {
+		m.node.mu.Lock()
+		defer m.node.mu.Unlock()
+		m.proven = winner
+	})
+}
+
+// callAll makes a call through all managers at once, until one has succeeded. It calls onSuccess with that one.
+func (m *membership) callAll(ctx context.Context, call func(context.Context, *grpc.ClientConn) error, onSuccess func(provenManager)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var calls sync.WaitGroup
@@ -34,9 +43,7 @@ func (m *membership) race(ctx context.Context, call func(context.Context, *grpc.
 		}
 		first.Do(func() {
 			cancel()
-			m.node.mu.Lock()
-			defer m.node.mu.Unlock()
-			m.proven = winner
+			onSuccess(winner)
 		})
 	}
 	if own := m.ownManager(); own != nil {

@@ -17,5 +17,9 @@ func (n *Node) ShutDown(ctx context.Context) error {
 		Check: finding.Node, Cause: "The node takes no tasks, because it was told that its machine shuts down.",
 		Remedy: "If the machine stays up, restart skep there: systemctl restart skep-daemon",
 	})
-	return m.agent.Load().ShutDown(ctx)
+	err := m.agent.Load().ShutDown(ctx)
+	if err == nil && n.components.Leases != nil {
+		n.components.Leases.AwaitMoves(ctx)
+	}
+	return err
 }

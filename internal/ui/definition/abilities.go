@@ -81,6 +81,9 @@ var choices = map[string]string{
 	skeplabel.Ingress + "=cluster": "Connections to published ports are balanced across the tasks of all nodes.",
 	skeplabel.Ingress + "=proxy":   "Tasks get the address of each client of a published port by the PROXY protocol.",
 
+	skeplabel.Failover + "=auto":   "If the node with its data is lost, the standby takes over by itself, without the newest writes.",
+	skeplabel.Failover + "=manual": "If the node with its data is lost, a user decides whether the standby takes over.",
+
 	skeplabel.VolumePolicy + "=wait":  "A replica waits for the data of its volume, or takes it along.",
 	skeplabel.VolumePolicy + "=leave": "A replica that cannot get to its volume starts without the data.",
 

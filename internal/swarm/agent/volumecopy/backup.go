@@ -108,6 +108,7 @@ func RenewStandby(ctx context.Context, s *localvolume.Standby, from, to Node) (c
 	r.progress = func(copied int64) { cost.Sent = indexes + copied }
 	query.Set("time", s.Time.Format(time.RFC3339Nano))
 	query.Set("interval", s.Interval.String())
+	query["stopped"] = s.Stopped
 	err = r.run(ctx, newRequest(http.MethodPost, s.ID, opRound, query), newRequest(http.MethodPost, s.ID, opStandbyStore, query))
 	if err == nil { // these are only shown
 		cost.Frozen, _ = time.ParseDuration(r.export.Trailer.Get(frozenTrailer))
@@ -153,7 +154,9 @@ func (r *relay) agreeOnBase(ctx context.Context, id string, query url.Values) (s
 // InstallStandby is localvolume.Standbys.InstallStandby for this node.
 func (n Node) InstallStandby(ctx context.Context, s *localvolume.Standby, asOlder bool) (at time.Time, err error) {
 	query := tokensQuery(s.Tokens)
-	query.Set("aside", "1") // the leader has checked the paths
+	query.Set("aside", "1")                 // the leader has checked the paths
+	replaces, _ := json.Marshal(s.Replaces) // it cannot fail
+	query.Set("replaces", string(replaces))
 	query.Set("older", strconv.FormatBool(asOlder))
 	if err := n.callWithin(ctx, copyTimeout, newRequest(http.MethodPost, s.ID, opStandbyInstall, query), &at); err != nil {
 		return at, fmt.Errorf("cannot use the standby on node %s: %w", n.Name, explainUnsupported(err))
@@ -164,6 +167,14 @@ func (n Node) InstallStandby(ctx context.Context, s *localvolume.Standby, asOlde
 // RemoveStandby is localvolume.Standbys.RemoveStandby for this node.
 func (n Node) RemoveStandby(ctx context.Context, s *localvolume.Standby) error {
 	return n.call(ctx, newRequest(http.MethodPost, s.ID, opStandbyRemove, nil), nil)
+}
+
+// ReadLeases is localvolume.Standbys.ReadLeases for this node.
+func (n Node) ReadLeases(ctx context.Context) error {
+	if err := n.callWithin(ctx, time.Minute, newRequest(http.MethodPost, anyName, opLeases, nil), nil); err != nil {
+		return fmt.Errorf("node %s has not confirmed the state of the lease: %w", n.Name, explainUnsupported(err))
+	}
+	return nil
 }
 
 // PullImage makes the node pull the image of a task that it may get later, if it lacks that image.

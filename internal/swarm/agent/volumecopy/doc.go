@@ -42,6 +42,7 @@ const (
 	opTar     = "tar"     // ?tokens=&anonymous=; returns a tar archive
 	opImport  = "import"  // ?name=&stack=&parts=; takes a tar archive, and returns the older copies, one on each line
 	opImage   = "image"   // takes a task in protobuf
+	opLeases  = "leases"  // calls Config.ReadLeases
 
 	// These tell a sender what its receiver has. Release 0.3.0 answers them with 501.
 	opSeed         = "seed"          // ?attempt=; takes the source's Usage with its labels
@@ -52,10 +53,10 @@ const (
 	opStandbyIndex = "standby-index" // ?tokens=&part=; returns the index of one volume
 
 	// For these, NAME is the ID of a standby.
-	opRound          = "round"           // ?tokens=&base=&interval=; returns a stream, frozenTrailer and noSnapshotTrailer
+	opRound          = "round"           // ?tokens=&base=&interval=&stopped=; returns a stream, frozenTrailer and noSnapshotTrailer
 	opStandbyBase    = "standby-base"    // ?tokens=; returns the base for opRound
 	opStandbyStore   = "standby-store"   // ?tokens=&time=; takes the result of opRound, and returns the time of the last damage
-	opStandbyInstall = "standby-install" // ?tokens=&older=; returns the time of the data
+	opStandbyInstall = "standby-install" // ?tokens=&older=&replaces=; returns the time of the data
 	opStandbyRemove  = "standby-remove"
 )
 
@@ -80,7 +81,9 @@ type Config struct {
 	RunDir string
 	// PullImage pulls the image of a task that is not assigned to this node.
 	PullImage func(context.Context, *swarmv1.Task) error
-	Logger    *slog.Logger
+	// ReadLeases is localvolume.Standbys.ReadLeases for this node.
+	ReadLeases func(context.Context) error
+	Logger     *slog.Logger
 }
 
 // clientTimeout is how long the client of an export or an import may move no data.

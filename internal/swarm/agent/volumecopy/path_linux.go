@@ -84,8 +84,8 @@ func removeStaged(dir string) error {
 }
 
 // replacePath renames the data in a staging directory to the volume's path. It returns the path that has the former
-// files then, or "". expendable is localvolume.Pass.Expendable.
-func (v *volume) replacePath(ctx context.Context, dir string, expendable int64) (older string, err error) {
+// files then, or "".
+func (v *volume) replacePath(ctx context.Context, dir string, fate localvolume.Former) (older string, err error) {
 	tree := filepath.Join(dir, archive.TreeName)
 	next := archive.Unwrap(tree)
 	former, err := localdata.Examine(v.path)
@@ -99,7 +99,7 @@ func (v *volume) replacePath(ctx context.Context, dir string, expendable int64) 
 		_ = os.Remove(v.path) // it may be missing, and what stays is set aside
 	}
 	if exists(v.path) {
-		if older, err = v.setAside(ctx, dir, expendable); err != nil {
+		if older, err = v.setAside(ctx, dir, fate); err != nil {
 			return "", err
 		}
 	}
@@ -108,15 +108,15 @@ func (v *volume) replacePath(ctx context.Context, dir string, expendable int64) 
 }
 
 // setAside frees the volume's path. Only expendable files go into the staging directory, and are deleted with it.
-func (v *volume) setAside(ctx context.Context, dir string, expendable int64) (older string, err error) {
+func (v *volume) setAside(ctx context.Context, dir string, fate localvolume.Former) (older string, err error) {
 	size, err := archive.Measure(ctx, v.path, nil)
 	if err != nil {
 		return "", err
 	}
-	if expendable != 0 && size.LastChange == expendable {
+	if fate.Expendable != 0 && size.LastChange == fate.Expendable {
 		return "", os.Rename(v.path, filepath.Join(dir, "former"))
 	}
-	for at := time.Unix(0, size.LastChange); older == "" || exists(older); at = at.Add(time.Second) {
+	for at := cmp.Or(fate.Since, time.Unix(0, size.LastChange)); older == "" || exists(older); at = at.Add(time.Second) {
 		older = localvolume.OlderPath(v.path, at)
 	}
 	return older, os.Rename(v.path, older)

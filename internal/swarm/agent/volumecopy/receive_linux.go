@@ -21,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // expiryInterval is the time between two looks for staged data that has expired.
@@ -188,7 +189,7 @@ func (s *Server) install(ctx context.Context, name, attempt string) error {
 	defer s.staging.garbage.Notify()
 	defer s.staging.drop(name)
 	if v.path != "" {
-		_, err := v.replacePath(ctx, data.dir, data.expendable)
+		_, err := v.replacePath(ctx, data.dir, localvolume.Former{Expendable: data.expendable})
 		return err
 	}
 	v, err = s.engine.create(ctx, v, data.labels)

@@ -1,6 +1,7 @@
 package volumecopy
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -16,13 +17,14 @@ import (
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
-// replacement is new data for a volume or a directory, from an import or a standby. It deletes nothing: the former data
-// of a volume becomes another volume, and that of a path is renamed.
+// replacement is new data for a volume or a directory, from an import or a standby. It deletes only expendable data.
+// Other former data of a volume becomes another volume, and that of a path is renamed.
 type replacement struct {
 	*Server
 	archive.Destination
 	name   string
 	labels map[string]string
+	former localvolume.Former
 	// cleanUp removes Dir, and lets the next operation on the volume begin.
 	cleanUp func()
 }
@@ -125,14 +127,17 @@ func (r *replacement) commit(ctx context.Context) (older string, err error) {
 		return "", err
 	}
 	if v.path != "" {
-		return v.replacePath(ctx, r.Dir, 0)
+		return v.replacePath(ctx, r.Dir, r.former)
 	}
 	if former, _ := localdata.Examine(v.dataDir()); former.Empty {
 		return "", r.fill(ctx, v, r.Dir, r.labels)
 	}
 	aside := v
 	former, err := archive.Measure(ctx, v.dataDir(), nil)
-	for at := time.Unix(0, former.LastChange); err == nil && aside.exists; at = at.Add(time.Second) {
+	if err == nil && r.former.Expendable != 0 && former.LastChange == r.former.Expendable {
+		return "", r.swap(ctx, v, r.tree())
+	}
+	for at := cmp.Or(r.former.Since, time.Unix(0, former.LastChange)); err == nil && aside.exists; at = at.Add(time.Second) {
 		aside, err = r.find(ctx, localvolume.OlderName(r.name, at))
 	}
 	// The new data passes through the other volume, so that the former data is never in a staging directory.

@@ -35,6 +35,11 @@ func (s *Server) sendRound(w http.ResponseWriter, r *http.Request, id string) er
 		return err
 	}
 	defer o.close()
+	for _, name := range r.URL.Query()["stopped"] {
+		if _, err := s.findUnused(ctx, name); err != nil {
+			return err
+		}
+	}
 	head, err := o.beginRound(ctx, s.staging.renew(s.workArea(o.storage), key), r.URL.Query().Get("base"))
 	if err != nil {
 		return err

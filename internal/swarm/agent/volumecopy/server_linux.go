@@ -43,6 +43,7 @@ type Server struct {
 	staging    *staging
 	freezer    *freezer.Freezer
 	pullImage  func(context.Context, *swarmv1.Task) error
+	readLeases func(context.Context) error
 	log        *slog.Logger
 }
 
@@ -55,7 +56,7 @@ func NewServer(cfg Config) (*Server, error) {
 	}
 	s := &Server{
 		engine: localEngine{e}, writable: cfg.Writable, staging: newStaging(cfg.RunDir),
-		freezer: cfg.Freezer, pullImage: cfg.PullImage, log: cfg.Logger,
+		freezer: cfg.Freezer, pullImage: cfg.PullImage, readLeases: cfg.ReadLeases, log: cfg.Logger,
 	}
 	s.machine = localdata.Machine{IssuesTokens: true, Dial: func(ctx context.Context) (net.Conn, error) {
 		return cfg.Dial(ctx, e.Address().Network, e.Address().Target)
@@ -147,6 +148,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		return s.sendTar(w, r)
 	case "POST " + opImport:
 		return s.importTar(w, r)
+	case "POST " + opLeases:
+		return s.readLeases(r.Context())
 	case "POST " + opImage:
 		return s.pull(r)
 	case "POST " + opRound:

@@ -99,7 +99,9 @@ func (s *Server) serveStandby(w http.ResponseWriter, r *http.Request, id, operat
 	case opStandbyIndex:
 		return s.sendIndex(w, numbered(b.spare, partOf(r)))
 	case opStandbyInstall:
-		answer, err = b.install(ctx, dockerapi.Bool(r, "older"), dockerapi.Bool(r, "aside"))
+		var replaces map[string]localvolume.Former
+		_ = json.Unmarshal([]byte(r.URL.Query().Get("replaces")), &replaces) // older managers send none
+		answer, err = b.install(ctx, dockerapi.Bool(r, "older"), dockerapi.Bool(r, "aside"), replaces)
 	default:
 		body := newRequestBody(ctx, w, r, leaderTimeout)
 		defer context.AfterFunc(ctx, body.interrupt)()
@@ -165,6 +167,7 @@ func (b standby) receive(ctx context.Context, stream *bufio.Reader, began string
 		var changes *archive.Spool
 		changes, err = b.spool(stream, reserve)
 		defer changes.Discard()
+		ctx := context.WithoutCancel(ctx) // to stop half way would cost a copy of all data
 		apply = func() error { return b.noteDamage(b.extract(ctx, changes.Reader(), next), began) }
 	case head.Base == "":
 		err = cmp.Or(b.removeSpare(), b.checkRoom(ctx, head.Size))
@@ -314,7 +317,7 @@ func checkLayout(ctx context.Context, copyDir string, m manifest, volumes []stri
 }
 
 // install is localvolume.Standbys.InstallStandby. It uses up the spare, and stages all volumes before it replaces any.
-func (b standby) install(ctx context.Context, asOlder, setsAside bool) (time.Time, error) {
+func (b standby) install(ctx context.Context, asOlder, setsAside bool, replaces map[string]localvolume.Former) (time.Time, error) {
 	m := readManifest(b.current)
 	hasSpare := b.spareGeneration(m.Volumes) != "" && checkLayout(ctx, b.spare, m, m.Volumes) == nil
 	// An older copy is kept even if it is damaged: no service will run on it unasked.
@@ -350,7 +353,7 @@ func (b standby) install(ctx context.Context, asOlder, setsAside bool) (time.Tim
 			return m.Time, err
 		}
 		defer next.cleanUp()
-		replacements[next] = tree
+		next.former, replacements[next] = replaces[name], tree
 	}
 	err := b.invalidateSpare()
 	if !hasSpare {

@@ -79,6 +79,8 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store) Facts {
 	if d.cfg.SwarmFindings != nil {
 		swarm.Findings = append(swarm.Findings, d.cfg.SwarmFindings()...)
 	}
+	failoverFaults, failoverNotes := failoverFindings(view, now)
+	swarm.Findings, swarm.Notes = append(swarm.Findings, failoverFaults...), append(swarm.Notes, failoverNotes...)
 	cleanFindings(swarm.Findings)
 	return Facts{Now: now, Nodes: members, Swarm: swarm}
 }

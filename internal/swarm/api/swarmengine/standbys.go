@@ -39,6 +39,11 @@ func (v *volumes) RemoveStandby(ctx context.Context, s *localvolume.Standby) err
 	})
 }
 
+// ReadLeases implements localvolume.Standbys.
+func (v *volumes) ReadLeases(ctx context.Context, node string) error {
+	return v.whileAnswering(ctx, "", node, v.serverOf(node).ReadLeases)
+}
+
 // ProvideImage implements localvolume.Engines. The node learns nothing of the service but its name and its image. A node
 // before release 0.3.0 gets the image with the task.
 func (v *volumes) ProvideImage(ctx context.Context, node string, s *swarmv1.Service) error {

@@ -116,6 +116,9 @@ func checkGroup(
 	for _, r := range g.Records {
 		checked[r.Name] = true
 	}
+	if limit > 0 && g.StandbyOn(targets[0]) != "" {
+		return nil
+	}
 	var size int64
 	for _, r := range g.Records {
 		usage, err := engines.Usage(ctx, r.Node.ID, r.Name, max(limit, 1))

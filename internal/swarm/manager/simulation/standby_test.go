@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -82,6 +83,8 @@ func (e *volumeEngines) RemoveStandby(ctx context.Context, s *localvolume.Standb
 	})
 	return err
 }
+
+func (e *volumeEngines) ReadLeases(context.Context, string) error { return errors.ErrUnsupported }
 
 func (c *standbyCopy) has(volume string) (found bool) {
 	if c != nil {

@@ -85,7 +85,8 @@ func GroupOf(v *store.View, users map[string][]*User, first *localvolume.Record)
 func (g *Group) To(n *swarmv1.Node, automatic bool) *Group {
 	isForConstraint := automatic && tasks.NodeKeepsTasks(g.view.Nodes.Get(g.Home().ID))
 	return union(slices.DeleteFunc(slices.Clone(g.parts), func(part *Group) bool {
-		return part != g.parts[0] && (isForConstraint || union(part).CheckAllowed(n) != nil)
+		lacksTime := isShuttingDown(g.view.Nodes.Get(g.Home().ID)) && union(g.parts[0], part).lease() == nil
+		return part != g.parts[0] && (isForConstraint || lacksTime || union(part).CheckAllowed(n) != nil)
 	})...)
 }
 

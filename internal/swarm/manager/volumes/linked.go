@@ -95,14 +95,16 @@ func Follows(v *store.View, site *Site, t *swarmv1.Task) bool {
 		m, _ := MountOf(v, t, name)
 		return !mayMove(m, cmp.Or(Get(v, name), site.Record))
 	}
+	isKeptByUser := home.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN && skeplabel.KeepsData(home.GetSpec().GetAnnotations())
+	leavesAtShutdown := site.Required && !isKeptByUser && LeaseOf(v, site.Record.Name) != nil
 	switch {
 	case !site.Required, site.Unknown, site.Wait.Text != "", home.GetStatus().GetState() != swarmv1.NodeStatus_READY:
 		return false
 	case site.Record.SeparateCopy(nameOf(service)) != nil:
 		return false
-	case tasks.NodeKeepsData(home), skeplabel.IsOneOff(service):
+	case tasks.NodeKeepsData(home) && !leavesAtShutdown, skeplabel.IsOneOff(service):
 		return false
-	case home.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN:
+	case tasks.Availability(home) == swarmv1.NodeSpec_DRAIN:
 		return !stays(site.Record.Name)
 	case MeetsConstraints(t.GetSpec(), home), site.Apart != nil, slices.ContainsFunc(site.Volumes, stays):
 		return false

@@ -45,6 +45,9 @@ func StartMove(tx *store.Tx, req MoveRequest) (id string, names []string, err er
 		ID: randomid.New(), To: localvolume.NodeOf(target), Phase: localvolume.Checking,
 		Automatic: req.Automatic, Replace: req.Replace,
 	}
+	if !req.Replace {
+		move.Standby = group.StandbyOn(req.To)
+	}
 	for _, r := range slices.DeleteFunc(group.Records, isOnlyReserved) {
 		r.Move = move
 		if err := Put(tx, r); err != nil {
@@ -84,7 +87,14 @@ func (g *Group) checkSource() error {
 		}
 	}
 	home := g.view.Nodes.Get(g.Home().ID)
+	if isShuttingDown(home) && g.lease() != nil {
+		return nil // the machine waits for this move
+	}
 	return cmp.Or(checkEnd(home, g.Home()), g.checkDirectories(home))
+}
+
+func isShuttingDown(n *swarmv1.Node) bool {
+	return !tasks.NodeDown(n) && extension.ShutdownOf(n) != extension.NoShutdown
 }
 
 // checkDirectories returns an error if the group has a directory, and n is too old to move one.
@@ -202,13 +212,16 @@ func (g *Group) checkRoom(n *swarmv1.Node, reserved *nodeset.Allocation) error {
 
 // Targets returns the IDs of the nodes to which the group can move without a user's command, and which take the most of
 // it. Without any, it returns the reason. automatic is as in To, reserved has MoveRequest.Reserved by node ID, and the
-// unfit nodes are left out.
+// unfit nodes are left out. The node of a standby with a lease is the only target, if it can take the data.
 func (g *Group) Targets(automatic bool, reserved map[string]*nodeset.Allocation, unfit []string) ([]string, error) {
 	bySize, most, example := map[int][]string{}, 0, ""
 	for n := range g.view.Nodes.All() {
 		id, moving := n.GetId(), g.To(n, automatic)
 		switch err := moving.CheckMove(n, reserved[id]); {
 		case id == g.Home().ID:
+		case err == nil && moving.StandbyOn(id) != "" && !slices.Contains(unfit, id):
+			return []string{id}, nil
+		case err == nil && isShuttingDown(g.view.Nodes.Get(g.Home().ID)): // there is no time to copy all data
 		case err == nil && slices.Contains(unfit, id):
 			most = max(most, len(moving.Records)) // a failed attempt must not split the group
 		case err != nil:
@@ -253,7 +266,7 @@ func checkEnd(n *swarmv1.Node, name localvolume.Node) error {
 	switch {
 	case tasks.NodeDown(n):
 		return unmet("node %s is down", name)
-	case extension.ShutdownOf(n) != extension.NoShutdown:
+	case isShuttingDown(n):
 		return unmet("node %s is shutting down", name)
 	case !extension.CapabilitiesOf(n.GetDescription()).MovesVolumes:
 		return unmet("node %s cannot copy volumes: that needs skep 0.2.0 or later with --engine-api full, "+

@@ -11,6 +11,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -125,13 +126,16 @@ func (p *Protection) Tokens() map[string]string {
 	return tokens
 }
 
+// FailsOver reports whether a follower asks for an automatic failover.
+func (p *Protection) FailsOver() bool { return slices.ContainsFunc(p.Followers, failsOver) }
+
 // isOverdue reports whether two rounds and a minute have passed since some time.
 func (p *Protection) isOverdue(since, now time.Time) bool {
 	return now.Sub(since) > 2*p.Interval+time.Minute
 }
 
 // Next returns the standby that the next round goes to, or the reason why there is no round now. A new standby has no
-// ID. A standby keeps its node until it is stale, so that a reboot does not cause a copy of all data.
+// ID. A standby keeps its node until it is stale or drained, so that a reboot does not cause a copy of all data.
 func (p *Protection) Next(v *store.View, now time.Time) (next *localvolume.Standby, obstacle string) {
 	names := slices.Sorted(maps.Keys(p.Tokens()))
 	if len(names) == 0 {
@@ -146,7 +150,9 @@ func (p *Protection) Next(v *store.View, now time.Time) (next *localvolume.Stand
 		return nil, why
 	}
 	if len(p.Standbys) > 0 && !p.isOverdue(p.Standbys[0].Time, now) {
-		if n := v.Nodes.Get(p.Standbys[0].Node.ID); n != nil {
+		n := v.Nodes.Get(p.Standbys[0].Node.ID)
+		isLeaving := tasks.Availability(n) == swarmv1.NodeSpec_DRAIN && !tasks.NodeKeepsData(n)
+		if n != nil && !isLeaving {
 			if err := p.checkStandby(n); err != nil {
 				return nil, err.Error()
 			}
@@ -166,8 +172,12 @@ func (p *Protection) Next(v *store.View, now time.Time) (next *localvolume.Stand
 	home := p.Home().Hostname
 	// A node that lacks a mount is better than none: a user can provide that later, but not the data.
 	lacksMount := func(s *localvolume.Standby) bool { return p.checkMounts(v.Nodes.Get(s.Node.ID)) != nil }
+	getsNoLease := func(s *localvolume.Standby) bool {
+		return p.FailsOver() && (IsNeededForMajority(v, s.Node.ID) || CheckLeaseSupport(v, s.Node.ID) != nil)
+	}
 	return slices.MinFunc(candidates, func(a, b *localvolume.Standby) int {
 		return cmp.Or(a.Unfit.Compare(b.Unfit), compareBools(lacksMount(a), lacksMount(b)),
+			compareBools(getsNoLease(a), getsNoLease(b)),
 			b.Time.Compare(a.Time), compareBools(a.ID == "", b.ID == ""), compareBools(lacksCopy(a), lacksCopy(b)),
 			compareBools(a.Node.Hostname < home, b.Node.Hostname < home), cmp.Compare(a.Node.Hostname, b.Node.Hostname))
 	}), ""
@@ -241,6 +251,9 @@ func StandbyStatus(v *store.View, now time.Time) map[string]*volumestatus.Standb
 			}
 			cannotBegin := status.Time.IsZero() && problem != "" && r.Created
 			status.Problem, status.Stale = cmp.Or(problem, p.warning), cannotBegin || p.isOverdue(cmp.Or(status.Time, created), now)
+			l := LeaseOf(v, r.Name)
+			isHeld := l != nil && l.State == localvolume.Held && tasks.NodeKeepsTasks(v.Nodes.Get(l.Witness.ID))
+			status.FailsOver = isHeld && !status.Stale
 			all[r.Name] = status
 		}
 	}

@@ -1,10 +1,7 @@
 package volumes
 
 import (
-	"cmp"
-	"encoding/json"
 	"slices"
-	"time"
 
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -14,11 +11,7 @@ import (
 
 // Standbys returns all standbys, those with the newest data first. The caller may modify them.
 func Standbys(v *store.View) (all []*localvolume.Standby) {
-	for r := range v.Resources.ByKind(localvolume.StandbyKind) {
-		s := new(localvolume.Standby)
-		if json.Unmarshal(r.GetPayload().GetValue(), s) != nil {
-			continue
-		}
+	for _, s := range listJSON[localvolume.Standby](v, localvolume.StandbyKind) {
 		if n := RejoinedAs(v, s.Node); n != nil {
 			s.Node, s.Inherited = localvolume.NodeOf(n), s.Time
 		}
@@ -30,19 +23,24 @@ func Standbys(v *store.View) (all []*localvolume.Standby) {
 
 // PutStandby creates or replaces the record of a standby.
 func PutStandby(tx *store.Tx, s *localvolume.Standby) error {
-	payload, _ := json.Marshal(s) // it cannot fail
-	return putResource(tx, localvolume.StandbyKind, standbyResource(s), payload)
+	return PutJSON(tx, localvolume.StandbyKind, s.ID, s)
 }
 
 // DeleteStandby removes the record of a standby, if there is one.
 func DeleteStandby(tx *store.Tx, s *localvolume.Standby) error {
-	if r := tx.Resources.ByName(standbyResource(s)); r != nil {
-		return tx.Delete(r)
+	return DeleteJSON(tx, localvolume.StandbyKind, s.ID)
+}
+
+// ChangeStandby edits the record of a standby, if there is one.
+func ChangeStandby(tx *store.Tx, id string, edit func(*localvolume.Standby)) error {
+	for _, s := range Standbys(tx.View) {
+		if s.ID == id {
+			edit(s)
+			return PutStandby(tx, s)
+		}
 	}
 	return nil
 }
-
-func standbyResource(s *localvolume.Standby) string { return localvolume.StandbyKind + "/" + s.ID }
 
 // retokenStandbys tells the standbys of a volume that its data has a new token, or was removed if that is empty.
 func retokenStandbys(tx *store.Tx, r *localvolume.Record, token string) error {
@@ -114,76 +112,4 @@ func DescribeStandby(v *store.View, s *localvolume.Standby) *volumestatus.Standb
 		Sent: s.LastRound.Sent, Frozen: s.LastRound.Frozen, Unconfirmed: !s.Time.IsZero() && s.Time.Equal(s.Inherited),
 		Took: s.LastRound.Took, NoSnapshot: s.LastRound.NoSnapshot, Repaired: s.LastRound.Repaired,
 	}
-}
-
-// CheckFailover returns the standby of a volume, or the reason why it cannot become the current data now.
-//
-// The result has only the volumes that the failover takes. A volume stays out if it has a newer standby, if it has moved
-// to another home, or if the constraints of its followers now exclude the standby's node.
-func CheckFailover(v *store.View, volume string) (*localvolume.Standby, error) {
-	if Get(v, volume) == nil {
-		return nil, errUnknown(volume)
-	}
-	s := StandbyOf(v, volume)
-	if s == nil {
-		return nil, unmet("volume %s has no standby with a complete copy; see skep volume ls", volume)
-	}
-	if tasks.NodeDown(v.Nodes.Get(s.Node.ID)) {
-		return nil, unmet("the standby of volume %s is on %s, which is down", volume, s.Node)
-	}
-	in, n := scope{view: v, users: Users(v), forStandby: true}, v.Nodes.Get(s.Node.ID)
-	g := in.partOf(Get(v, volume))
-	for _, name := range s.Volumes() {
-		part := in.partOf(Get(v, name))
-		hasMoved := g.Home().ID != "" && part.Home().ID != "" && part.Home().ID != g.Home().ID
-		if name != volume && (hasMoved || StandbyOf(v, name).ID != s.ID || part.checkConstraints(n) != nil) {
-			delete(s.Tokens, name)
-		} else {
-			g = union(g, part)
-		}
-	}
-	if WhyUnreadable(v, s.Volumes()) == "" {
-		return nil, unmet("%s is up, and has newer data than the standby; to keep that, move the data instead. If the "+
-			"machine has just failed, wait until it is Down. If its disk is broken, shut it down first", Get(v, volume).Node)
-	}
-	for name := range s.Tokens {
-		if err := CheckIdle(v, Get(v, name), ""); err != nil {
-			return nil, err
-		}
-	}
-	if err := cmp.Or(checkActive(n), g.checkConstraints(n), g.checkMounts(n), g.checkRoom(n, nil)); err != nil {
-		return nil, err
-	}
-	return s, nil
-}
-
-// FailOver makes the node of a standby the home of its volumes. found has its answers after the installation.
-func FailOver(tx *store.Tx, s *localvolume.Standby, found map[string]localvolume.Facts, now time.Time) error {
-	for _, name := range s.Volumes() {
-		r := cmp.Or(Get(tx.View, name), &localvolume.Record{Name: name})
-		if err := cmp.Or(moveReservations(tx, r, s.Node, false), Use(tx, name, s.Node.ID, found[name], now)); err != nil {
-			return err
-		}
-		if err := keepMovedCopies(tx, r, s.Time); err != nil {
-			return err
-		}
-	}
-	for _, stored := range Standbys(tx.View) {
-		if stored.ID == s.ID {
-			return PutStandby(tx, stored.Without(s.Tokens))
-		}
-	}
-	return nil
-}
-
-// keepMovedCopies lets later moves replace the copies that moves have left before the standby's round. All their data
-// went into the standby, so the failover has not given them up. before is the record without the failover.
-func keepMovedCopies(tx *store.Tx, before *localvolume.Record, round time.Time) error {
-	r := Get(tx.View, before.Name)
-	for _, old := range before.Copies {
-		if c := r.CopyOn(old.Node.ID); c != nil && old.Origin == localvolume.Moved && old.Since.Before(round) {
-			c.Origin = localvolume.Moved
-		}
-	}
-	return Put(tx, r)
 }

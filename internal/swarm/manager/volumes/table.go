@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"bytes"
+	"encoding/json"
 	"iter"
 
 	"google.golang.org/protobuf/types/known/anypb"
@@ -83,13 +84,40 @@ func Delete(tx *store.Tx, name string) error {
 	return nil
 }
 
+// listJSON returns the values that PutJSON has stored for a kind.
+func listJSON[T any](v *store.View, kind string) (all []*T) {
+	for r := range v.Resources.ByKind(kind) {
+		if value := new(T); json.Unmarshal(r.GetPayload().GetValue(), value) == nil {
+			all = append(all, value)
+		}
+	}
+	return all
+}
+
+// PutJSON creates or replaces the resource of a kind with an ID. It skips an equal one.
+func PutJSON(tx *store.Tx, kind, id string, value any) error {
+	payload, err := json.Marshal(value)
+	if err != nil || bytes.Equal(payload, tx.Resources.ByName(kind+"/"+id).GetPayload().GetValue()) {
+		return err
+	}
+	return putResource(tx, kind, kind+"/"+id, payload)
+}
+
+// DeleteJSON removes what PutJSON has stored, if anything.
+func DeleteJSON(tx *store.Tx, kind, id string) error {
+	if r := tx.Resources.ByName(kind + "/" + id); r != nil {
+		return tx.Delete(r)
+	}
+	return nil
+}
+
 // MayAffect reports whether a change in the store can affect records, or the sites of tasks.
 func MayAffect(e store.Event) bool {
 	switch o := e.Object.(type) {
 	case *swarmv1.Task:
 		return localvolume.MayHaveMounts(o) || len(o.GetStatus().GetContainer().GetAnonymousVolumes()) > 0
 	case *swarmv1.Resource:
-		return localvolume.IsRecord(o) || o.GetKind() == localvolume.StandbyKind
+		return localvolume.IsRecord(o) || o.GetKind() == localvolume.StandbyKind || o.GetKind() == localvolume.LeaseKind
 	case *swarmv1.Service, *swarmv1.Node:
 		return true
 	}

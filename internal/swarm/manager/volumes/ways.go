@@ -45,6 +45,9 @@ func WaysOut(v *store.View, suits func(*swarmv1.Node) bool, records ...*localvol
 		return a.ways
 	}
 	a.addLostWith(r)
+	if a.offerAutomatic(r) {
+		return a.ways
+	}
 	a.offerFailovers()
 	var obstacle error
 	for _, lost := range a.records {
@@ -117,6 +120,24 @@ func (a *advice) addLostWith(r *localvolume.Record) {
 		}
 	}
 	slices.SortFunc(a.records, func(x, y *localvolume.Record) int { return cmp.Compare(x.Name, y.Name) })
+}
+
+// offerAutomatic reports whether an automatic failover of r is under way. If one should be and is not, the first way gets
+// the reason.
+func (a *advice) offerAutomatic(r *localvolume.Record) bool {
+	_, obstacles := WantedLeases(a.view)
+	l, err := LeaseOf(a.view, r.Name), obstacles[r.Name]
+	if l != nil && tasks.NodeDown(a.view.Nodes.Get(l.Home.ID)) {
+		if _, err = CheckAutomatic(a.view, l); err == nil && l.Error == "" {
+			a.offer(volumestatus.Repair, fmt.Sprintf("wait: skep continues on %s by itself within about a minute", l.Witness))
+			return true
+		}
+		err = cmp.Or(err, unmet("%s", l.Error))
+	}
+	if err != nil {
+		a.ways[0].Text += fmt.Sprintf(" (skep does not fail over by itself: %v)", err)
+	}
+	return false
 }
 
 // offerFailovers adds a way for each standby. If its failover would be refused, the way names the obstacle: a user

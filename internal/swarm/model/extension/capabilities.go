@@ -38,6 +38,8 @@ type Capabilities struct {
 	Held bool
 	// StackData is set if the node moves directories and, as the leader, keeps the data of a stack together.
 	StackData bool
+	// Leases is set if the node supports the service label skep.failover.
+	Leases bool
 	// MovesVolumes is set if managers can copy volumes from and to the node.
 	MovesVolumes bool
 	// Networks is set if the node has skep's overlay networks. The fields below are empty without it.
@@ -107,6 +109,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.Held = true
 	case kind == pluginServiceLabel && name == skeplabel.Data:
 		c.StackData = true
+	case kind == pluginServiceLabel && name == skeplabel.Failover:
+		c.Leases = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketCluster:
 		c.Socket = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketRead:
@@ -145,6 +149,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.OneOffs, pluginServiceLabel, skeplabel.OneOff)
 	add(c.Held, pluginServiceLabel, skeplabel.HeldLabel)
 	add(c.StackData, pluginServiceLabel, skeplabel.Data)
+	add(c.Leases, pluginServiceLabel, skeplabel.Failover)
 	add(c.Socket, pluginTaskSocket, skeplabel.SocketCluster)
 	add(c.ReadSocket, pluginTaskSocket, skeplabel.SocketRead)
 	add(c.History, pluginHistory, "skep")

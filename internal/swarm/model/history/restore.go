@@ -89,7 +89,7 @@ func keepProtection(s, present *swarmv1.Service) {
 		return m.Writes && !slices.ContainsFunc(mounted, func(o localvolume.Mount) bool { return o.Writes && o.Name == m.Name })
 	})
 	keepsRecorded := hasOtherData && !leaves(s) && !leaves(present)
-	for _, label := range []string{skeplabel.Standby, skeplabel.Data, skeplabel.VolumePolicy} {
+	for _, label := range []string{skeplabel.Standby, skeplabel.Failover, skeplabel.Data, skeplabel.VolumePolicy} {
 		if value, isSet := labelsOf(present)[label]; isSet {
 			labelsOf(s)[label] = value
 		} else if !keepsRecorded {
@@ -102,7 +102,7 @@ func keepProtection(s, present *swarmv1.Service) {
 func (p Present) joinStack(s *swarmv1.Service) {
 	for _, other := range p.Stack {
 		p.keepPaths(s, other)
-		for _, label := range []string{skeplabel.Standby, skeplabel.Data} {
+		for _, label := range []string{skeplabel.Standby, skeplabel.Failover, skeplabel.Data} {
 			if value := labelsOf(other)[label]; value != "" && !tasks.IsGlobal(s) && !leaves(s) {
 				labelsOf(s)[label] = value
 			}

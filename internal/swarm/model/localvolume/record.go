@@ -144,6 +144,8 @@ type Move struct {
 	Automatic bool `json:"automatic,omitempty"`
 	// Replace allows the move to replace any data on the target.
 	Replace bool `json:"replace,omitempty"`
+	// Standby is the ID of the standby on the target that the move renews and installs, or empty.
+	Standby string `json:"standby,omitempty"`
 	// Copied and Size are the progress of all volumes of the move, in bytes. Size is an estimate.
 	Copied int64 `json:"copied,omitempty"`
 	Size   int64 `json:"size,omitempty"`
@@ -265,6 +267,14 @@ func (r *Record) reset(state State) {
 func (r *Record) SetOwner(s *swarmv1.Service, target string) {
 	service := s.GetSpec().GetAnnotations()
 	r.Owner, r.Stack, r.Target = service.GetName(), service.GetLabels()[swarmv1.LabelStack], target
+}
+
+// OwnerText names the stack of the data, or else the volume itself, for messages.
+func (r *Record) OwnerText() string {
+	if r.Stack != "" {
+		return "stack " + r.Stack
+	}
+	return "volume " + r.Name
 }
 
 // Place makes a node the home. The caller decides what becomes of the previous one.

@@ -38,6 +38,20 @@ type Standby struct {
 	ImageError string `json:"imageError,omitempty"`
 	// Installing is set once a failover has begun, until the next round. The files at its paths on Node are its own.
 	Installing bool `json:"installing,omitempty"`
+
+	// Stopped is only for RenewStandby, which fails if a container uses one of these volumes.
+	Stopped []string `json:"-"`
+	// Replaces is only for InstallStandby. It describes the older copies on Node, by volume.
+	Replaces map[string]Former `json:"-"`
+}
+
+// Former says what becomes of the data that a node has under a name when it gets other data there. By default, it is
+// renamed after the time of its last change.
+type Former struct {
+	// Expendable is as in Pass.
+	Expendable int64
+	// Since, unless zero, is the time for the new name.
+	Since time.Time
 }
 
 // Volumes returns the names of the volumes, sorted.
@@ -71,6 +85,8 @@ type Standbys interface {
 	InstallStandby(ctx context.Context, s *Standby, asOlder bool) (time.Time, error)
 	// RemoveStandby removes the files of s, if there are any.
 	RemoveStandby(ctx context.Context, s *Standby) error
+	// ReadLeases returns nil once a node has asked the managers for its leases, and has acted on the answer.
+	ReadLeases(ctx context.Context, node string) error
 }
 
 const (

@@ -61,6 +61,15 @@ func (o *Options) Generic() []*swarmv1.GenericResource {
 	}}}
 }
 
+// Runtime returns the value of the option runtime, or "". o may be nil.
+func (o *Options) Runtime() string {
+	var h container.HostConfig
+	if o != nil {
+		_ = o.Apply(&h, nil) // only assigned resources can make it fail
+	}
+	return h.Runtime
+}
+
 // Apply changes the configuration of a task's container. assigned has the generic resources that the
 // task got.
 func (o *Options) Apply(h *container.HostConfig, assigned []*swarmv1.GenericResource) error {

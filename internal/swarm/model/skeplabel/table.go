@@ -40,6 +40,7 @@ const (
 	Task         = "skep.task"
 	VolumePolicy = "skep.volume-policy"
 	Standby      = "skep.standby"
+	Failover     = "skep.failover"
 	SharedData   = "skep.shared-data"
 	Data         = "skep.data"
 	Compose      = "skep.compose"
@@ -121,6 +122,10 @@ var table = []Label{
 		"how often [a copy of each replica's data on another node](../operating/standby.md) is renewed. " +
 			"It implies `skep.volume-policy=wait`",
 		checkBy(parseStandby, checkStandby)},
+	{Failover, OnService, "`auto`, `manual`",
+		"whether [the standby takes over by itself](../operating/failover.md) when the home is lost, which gives up the " +
+			"newest writes. It needs `skep.standby`. The default is `manual`",
+		checkBy(oneOf(FailoverAuto, "manual"), checkFailover)},
 	{SharedData, OnService, "`true`, `false`",
 		"all replicas run at [the home of their data](../applications/volumes.md#the-five-rules), not only the first. " +
 			"With `start-first`, [an old and a new task write to it together](../applications/updates.md#services-with-data)",

@@ -94,6 +94,21 @@ func StandbyOf(service *swarmv1.Annotations) time.Duration {
 	return valueOf(service, Standby, parseStandby)
 }
 
+// FailoverAuto is the value of the label Failover that lets a standby take over by itself.
+const FailoverAuto = "auto"
+
+// FailsOver reports whether the standbys of a service take over by themselves.
+func FailsOver(service *swarmv1.Annotations) bool {
+	return service.GetLabels()[Failover] == FailoverAuto && StandbyOf(service) > 0
+}
+
+func checkFailover(value string, service *swarmv1.ServiceSpec) error {
+	if value == FailoverAuto && StandbyOf(service.GetAnnotations()) == 0 {
+		return errors.New("an automatic failover needs a standby; add " + Standby + "=1m")
+	}
+	return nil
+}
+
 func parseStandby(text string) (time.Duration, error) {
 	d, err := time.ParseDuration(text)
 	if err != nil || d < time.Second || d > MaxStandby {

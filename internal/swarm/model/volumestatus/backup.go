@@ -66,6 +66,8 @@ type Standby struct {
 	Repaired time.Time `json:",omitzero"`
 	// Unconfirmed is set if the copy went to a former node with the hostname of Node, which may have another disk.
 	Unconfirmed bool `json:",omitempty"`
+	// FailsOver is set if the home serves under a lease, so that the standby would take over by itself.
+	FailsOver bool `json:",omitempty"`
 	// Stale is set if it is much older than its interval, or cannot be made.
 	Stale bool
 	// Problem says why it is not being renewed, or why its node lacks an image. It may be empty.

@@ -4,15 +4,18 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
+	"strings"
 )
 
 // message is a probe or its answer. On the wire it has a version, flags, the burst, the sequence number, the
-// length of the sender's ID, that ID, and a MAC of all these. Padding may follow.
+// length of the sender's ID, that ID, and a MAC of all these. Padding may follow. The ID of a lease follows that of the
+// sender after a slash, so that earlier releases drop the message as one from an unknown node.
 type message struct {
 	answer, large, encrypted bool
 	burst                    uint64
 	seq                      uint16
 	sender                   string // node ID
+	lease                    string
 }
 
 const (
@@ -40,7 +43,8 @@ func (m message) seal(key []byte, size int) []byte {
 	}
 	b := binary.BigEndian.AppendUint64([]byte{messageVersion, flags}, m.burst)
 	b = binary.BigEndian.AppendUint16(b, m.seq)
-	b = append(append(b, byte(len(m.sender))), m.sender...)
+	from := strings.TrimSuffix(m.sender+"/"+m.lease, "/")
+	b = append(append(b, byte(len(from))), from...)
 	b = append(b, sign(key, b)...)
 	return append(b, make([]byte, max(0, size-len(b)))...)
 }
@@ -54,9 +58,10 @@ func parse(b []byte) (message, bool) {
 	if len(b) < end+sha256.Size {
 		return message{}, false
 	}
+	sender, lease, _ := strings.Cut(string(b[headerSize:end]), "/")
 	return message{
 		answer: b[1]&flagAnswer != 0, large: b[1]&flagLarge != 0, encrypted: b[1]&flagEncrypted != 0,
-		burst: binary.BigEndian.Uint64(b[2:]), seq: binary.BigEndian.Uint16(b[10:]), sender: string(b[headerSize:end]),
+		burst: binary.BigEndian.Uint64(b[2:]), seq: binary.BigEndian.Uint16(b[10:]), sender: sender, lease: lease,
 	}, true
 }
 

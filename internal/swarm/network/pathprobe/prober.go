@@ -18,6 +18,8 @@ type Config struct {
 	Lookup func(id string, kind Kind) (Peer, bool)
 	// Send sends a packet through the tunnel of a kind. The receiver passes it to [Prober.Receive].
 	Send func(kind Kind, to netip.Addr, packet []byte)
+	// Vouches reports whether this node answers the probes of another that name a lease. Nil answers none.
+	Vouches func(nodeID, leaseID string) bool
 }
 
 // Peer is another node.
@@ -34,6 +36,8 @@ type Target struct {
 	Kind Kind
 	Port uint16
 	MTU  int // of containers on that path
+	// Lease, unless empty, is the ID of a lease. The peer then answers only if it vouches for that lease.
+	Lease string
 }
 
 // Prober sends probes to other nodes, and answers theirs. It is safe for concurrent use.
@@ -112,7 +116,7 @@ func (p *Prober) probe(ctx context.Context, b *burst) Path {
 			break
 		}
 		if step == send {
-			m := message{burst: id, seq: uint16(seq)}
+			m := message{burst: id, seq: uint16(seq), lease: b.target.Lease}
 			if hasLarge(seq) {
 				large := m
 				large.large = true
@@ -177,7 +181,8 @@ func (p *Prober) Receive(kind Kind, packet []byte) {
 		p.recordAnswer(m, kind)
 		return
 	}
-	if p.admitProbe(peer.ID, kind) {
+	mayAnswer := m.lease == "" || (p.cfg.Vouches != nil && p.cfg.Vouches(peer.ID, m.lease))
+	if p.admitProbe(peer.ID, kind) && mayAnswer {
 		m.answer = true
 		p.send(peer, kind, m, 0)
 	}
@@ -199,9 +204,13 @@ func (p *Prober) isFrom(peer Peer, packet []byte) bool {
 func (p *Prober) recordAnswer(m message, kind Kind) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if b := p.bursts[m.burst]; b != nil && b.target.ID == m.sender && b.target.Kind == kind {
+	if b := p.bursts[m.burst]; b != nil && b.target.isAnsweredBy(m, kind) {
 		b.record(int(m.seq), m.large)
 	}
+}
+
+func (t Target) isAnsweredBy(m message, kind Kind) bool {
+	return t.ID == m.sender && t.Kind == kind && t.Lease == m.lease
 }
 
 // admitProbe records a probe of a node, and reports whether it may be answered.

@@ -337,3 +337,15 @@ func TestProbe_tellsOverloadFromAFirewall(t *testing.T) {
 		}
 	})
 }
+
+func TestProbe_ofALeaseIsAnsweredOnlyByANodeThatVouchesForIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newPair()
+		b.cfg.Vouches = func(node, lease string) bool { return node == "a" && lease == "held" }
+		for lease, want := range map[string]bool{"held": true, "revoked": false} {
+			if path := a.Probe(t.Context(), []Target{{Peer: a.knows, Kind: VXLAN, Lease: lease}}, false)[0]; (path.Answered > 0) != want {
+				t.Errorf("%d probes of the %s lease were answered", path.Answered, lease)
+			}
+		}
+	})
+}

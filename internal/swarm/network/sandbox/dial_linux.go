@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"runtime"
+	"syscall"
 
 	"github.com/vishvananda/netns"
 )
@@ -19,7 +20,7 @@ func Dial(ctx context.Context, path string, addresses []netip.Addr, port uint16)
 		err = inside(path, func() (first error) {
 			for _, address := range addresses {
 				var err error
-				conn, err = new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(address, port).String())
+				conn, err = (&net.Dialer{Control: setDialMark}).DialContext(ctx, "tcp", netip.AddrPortFrom(address, port).String())
 				if err == nil {
 					return nil
 				}
@@ -35,6 +36,12 @@ func Dial(ctx context.Context, path string, addresses []netip.Addr, port uint16)
 		return nil, errors.Join(err, conn.Close())
 	}
 	return conn, err
+}
+
+func setDialMark(_, _ string, socket syscall.RawConn) error {
+	var err error
+	controlErr := socket.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_MARK, dialMark) })
+	return errors.Join(controlErr, err)
 }
 
 // inside calls do in the namespace at path. It needs a goroutine of its own: if the thread cannot return to its

@@ -1,2 +1,2 @@
-// Package sandbox opens connections inside the network namespace of a container.
+// Package sandbox works inside the network namespace of a container: it opens connections there, and sets its fence.
 package sandbox

@@ -88,6 +88,7 @@ var rules = map[string]rule{
 
 	// Any manager answers Check, so that it also works with a leader of an older release.
 	skepv1.NodeVolumes_Check_FullMethodName:   {allowed: nodes},
+	skepv1.NodeVolumes_Leases_FullMethodName:  {allowed: nodes},
 	skepv1.NodeVolumes_Removed_FullMethodName: {allowed: nodes, leader: true},
 
 	// The service itself refuses nodes without a task that has the label skep.socket=read.

@@ -52,6 +52,8 @@ type Config struct {
 	Recovery *RecoveryConfig
 	// Disturbed reports whether a freeze may be why a container has failed a health check; may be nil.
 	Disturbed func(containerID string, start, end time.Time) bool
+	// GuardStart wraps the start of each container; see lease.Keeper.Start. It may be nil.
+	GuardStart func(ctx context.Context, t *swarmv1.Task, start func() error) error
 	// Logger may be nil.
 	Logger *slog.Logger
 }
@@ -99,6 +101,7 @@ type Executor struct {
 	resolve       func(ctx context.Context, t *swarmv1.Task, pulled bool) (*skepv1.ResolveResponse, error)
 	bring         func(context.Context, *swarmv1.Task) (*skepv1.BringResponse, error)
 	disturbed     func(containerID string, start, end time.Time) bool
+	guardStart    func(ctx context.Context, t *swarmv1.Task, start func() error) error
 	machine       localdata.Machine
 	watch         watch
 	snapshots     snapshots
@@ -145,7 +148,10 @@ func New(cfg Config) (*Executor, error) {
 		starts:   newStartLimit(),
 	}
 	e.machine.Dial, e.disturbed = eng.connect, cfg.Disturbed
-	e.pulls.pulling = cfg.Pulling
+	e.pulls.pulling, e.guardStart = cfg.Pulling, cfg.GuardStart
+	if e.guardStart == nil {
+		e.guardStart = func(_ context.Context, _ *swarmv1.Task, start func() error) error { return start() }
+	}
 	if cfg.Recovery != nil {
 		e.recovery = newRecovery(e, *cfg.Recovery)
 	}

@@ -83,23 +83,8 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 	}
 	forget := e.expect(t)
 	defer forget()
-	if c.State.Status == container.StateCreated {
-		if e.hasFullSocket(t, c) {
-			return extension.Started, errFullSocket
-		}
-		if carrier := e.networks.carrier; carrier != nil {
-			carrier.AwaitNetworks(ctx, t)
-		}
-		if err := e.checkHomes(ctx, t); err != nil {
-			return extension.Started, err
-		}
-		if err := e.startContainer(ctx, t, c); err != nil {
-			if e.isPruned(ctx, t) {
-				return extension.Started, prunedError(t)
-			}
-			created, _ := time.Parse(time.RFC3339Nano, c.Created) // at worst, the task is tried again in vain
-			return extension.Started, startFailure(ctx, e.networks.explain(ctx, t, created, err))
-		}
+	if err := e.guardStart(ctx, t, func() error { return e.startOnce(ctx, t, c) }); err != nil {
+		return extension.Started, err
 	}
 	if err := e.finishNetworks(ctx, t); err != nil {
 		return extension.Started, err
@@ -125,6 +110,30 @@ func (e *Executor) Start(ctx context.Context, t *swarmv1.Task) (extension.Readin
 		e.announceToEngines(ctx, t, c)
 	}
 	return extension.Ready, err
+}
+
+// startOnce starts a task's container unless it has run before.
+func (e *Executor) startOnce(ctx context.Context, t *swarmv1.Task, c *container.InspectResponse) error {
+	if c.State.Status != container.StateCreated {
+		return nil
+	}
+	if e.hasFullSocket(t, c) {
+		return errFullSocket
+	}
+	if carrier := e.networks.carrier; carrier != nil {
+		carrier.AwaitNetworks(ctx, t)
+	}
+	if err := e.checkHomes(ctx, t); err != nil {
+		return err
+	}
+	if err := e.startContainer(ctx, t, c); err != nil {
+		if e.isPruned(ctx, t) {
+			return prunedError(t)
+		}
+		created, _ := time.Parse(time.RFC3339Nano, c.Created) // at worst, the task is tried again in vain
+		return startFailure(ctx, e.networks.explain(ctx, t, created, err))
+	}
+	return nil
 }
 
 // finishNetworks returns an error if a task's container runs without DNS or load balancing.

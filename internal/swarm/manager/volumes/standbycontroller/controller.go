@@ -130,7 +130,8 @@ func (c Controller) renew(ctx context.Context, s step) error {
 		}
 		if failure == nil {
 			stored.Tokens, stored.Time, stored.Interval = round.Tokens, round.Time, round.Interval
-			stored.LastRound, stored.Installing = cost, false
+			// A home that returns cuts an automatic failover short, and the files of that attempt must not block the next.
+			stored.LastRound, stored.Installing = cost, stored.Installing && s.protection.FailsOver()
 		}
 	}))
 }

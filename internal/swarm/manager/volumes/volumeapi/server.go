@@ -175,39 +175,20 @@ func (s *Server) FailOver(ctx context.Context, req *skepv1.FailOverRequest) (*sk
 		return nil, status.Errorf(codes.Aborted, "a failover of volume %s is in progress", req.GetVolume())
 	}
 	defer s.failovers.Delete(standby.ID)
-	if err := s.beginFailover(ctx, standby); err != nil {
-		return nil, toStatus(err)
-	}
-	standby.Time, err = s.engines.InstallStandby(ctx, standby, false)
-	found := map[string]localvolume.Facts{}
-	for name := range standby.Tokens {
-		if err == nil {
-			found[name], err = s.engines.Inspect(ctx, standby.Node.ID, name)
+	found, err := volumes.InstallStandby(ctx, s.store, s.engines, standby, func(tx *store.Tx) error {
+		l := volumes.LeaseOf(tx.View, req.GetVolume())
+		if l == nil {
+			return nil
 		}
-	}
+		l.IsManual = true
+		return volumes.PutJSON(tx, localvolume.LeaseKind, l.ID, l)
+	})
 	if err != nil {
-		return nil, status.Error(codes.Aborted, err.Error())
+		return nil, toStatus(err)
 	}
 	err = s.store.Update(ctx, func(tx *store.Tx) error { return volumes.FailOver(tx, standby, found, time.Now()) })
 	used, _ := json.Marshal(volumes.DescribeStandby(s.store.View(), standby)) // it cannot fail
 	return &skepv1.FailOverResponse{Standby: used}, toStatus(err)
-}
-
-// beginFailover checks the paths of a standby, and stores that they have passed. An interrupted failover can then be
-// repeated over the files that it has installed.
-func (s *Server) beginFailover(ctx context.Context, standby *localvolume.Standby) error {
-	if err := volumes.CheckStandbyPaths(ctx, s.store.View(), s.engines, standby); err != nil {
-		return err
-	}
-	return s.store.Update(ctx, func(tx *store.Tx) error {
-		for _, stored := range volumes.Standbys(tx.View) {
-			if stored.ID == standby.ID {
-				stored.Installing = true
-				return volumes.PutStandby(tx, stored)
-			}
-		}
-		return nil
-	})
 }
 
 // Removed implements skepv1.VolumesServer.

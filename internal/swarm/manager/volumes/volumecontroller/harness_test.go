@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/failovercontroller"
 	"github.com/skep/skep/internal/swarm/manager/volumes/standbycontroller"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumecontroller"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -61,6 +62,7 @@ func (s *swarm) lead() {
 	for _, run := range []func(context.Context) error{
 		volumecontroller.New(volumecontroller.Config{Store: s.store, Engines: s.engines, Settings: s.settings}).Run,
 		standbycontroller.Controller{Store: s.store, Engines: s.engines, Logger: slog.New(slog.DiscardHandler)}.Run,
+		failovercontroller.Controller{Store: s.store, Engines: s.engines, Logger: slog.New(slog.DiscardHandler)}.Run,
 		scheduler.New(scheduler.Config{Store: s.store, Volumes: s.settings}).Run,
 		orchestrator.New(orchestrator.Config{Store: s.store}).Run,
 	} {
@@ -85,6 +87,7 @@ func (s *swarm) do(f func(tx *store.Tx) error) {
 func (s *swarm) join(id, hostname string) {
 	s.engines.add(id)
 	can := extension.Capabilities{Skep: true, EngineAPI: "full", MovesVolumes: true, Socket: true, Compose: true, StackData: true}
+	can.Leases, can.Networks = true, true
 	s.do(func(tx *store.Tx) error {
 		return tx.Create(&swarmv1.Node{
 			Id: id, Spec: &swarmv1.NodeSpec{}, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY},

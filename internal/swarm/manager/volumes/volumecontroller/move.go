@@ -104,6 +104,9 @@ func (m *mover) run(ctx, leading context.Context) {
 func (m *mover) carryOut(ctx context.Context) error {
 	m.log.Info("volume move has begun", m.attributes()...)
 	m.awaitEngines(ctx)
+	if m.move.Standby != "" {
+		return m.carryOutWithStandby(ctx)
+	}
 	size, err := m.check(ctx)
 	if err != nil {
 		return err
@@ -302,20 +305,22 @@ func (m *mover) discard(ctx context.Context) {
 }
 
 // update changes the records of the move in one transaction.
-func (m *mover) update(ctx context.Context, change func(*localvolume.Record)) error {
-	return m.cfg.Store.Update(ctx, func(tx *store.Tx) error {
-		if !m.inProgress(tx.View) {
-			return errMoveEnded
+func (m *mover) update(ctx context.Context, edit func(*localvolume.Record)) error {
+	return m.cfg.Store.Update(ctx, func(tx *store.Tx) error { return m.change(tx, edit) })
+}
+
+func (m *mover) change(tx *store.Tx, edit func(*localvolume.Record)) error {
+	if !m.inProgress(tx.View) {
+		return errMoveEnded
+	}
+	for _, known := range m.records {
+		r := volumes.Get(tx.View, known.Name)
+		edit(r)
+		if err := volumes.Put(tx, r); err != nil {
+			return err
 		}
-		for _, known := range m.records {
-			r := volumes.Get(tx.View, known.Name)
-			change(r)
-			if err := volumes.Put(tx, r); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // inProgress reports whether all records still have this move.

@@ -17,28 +17,35 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// prepareTarget gets the images and nearly all data to the target while the tasks still run.
-func (m *mover) prepareTarget(ctx context.Context) error {
+// provideImages gets the images of the followers to the target, and reports whether any task uses the data.
+func (m *mover) provideImages(ctx context.Context) (isInUse bool, _ error) {
 	view := m.cfg.Store.View()
 	running := slices.DeleteFunc(m.occupants(view), func(t *swarmv1.Task) bool { return !tasks.Wanted(t) })
-	if m.move.Phase != localvolume.Checking {
-		return nil
-	}
 	group := volumes.GroupOf(view, volumes.Users(view), m.records[0])
 	for _, s := range group.To(view.Nodes.Get(m.move.To.ID), m.move.Automatic).Followers {
 		// A service that does not run may have no image anywhere, which must not hold the others back.
 		runs := slices.ContainsFunc(running, func(t *swarmv1.Task) bool { return t.GetServiceId() == s.GetId() })
 		if err := m.cfg.Engines.ProvideImage(ctx, m.move.To.ID, s); err != nil && runs {
-			return err
+			return true, err
 		}
 	}
-	canCopyLive := volumes.CopiesLive(view.Nodes.Get(m.from.ID)) && volumes.CopiesLive(view.Nodes.Get(m.move.To.ID))
-	if len(running) == 0 || !canCopyLive {
+	return len(running) > 0, nil
+}
+
+// prepareTarget gets the images and nearly all data to the target while the tasks still run.
+func (m *mover) prepareTarget(ctx context.Context) error {
+	if m.move.Phase != localvolume.Checking {
 		return nil
+	}
+	isInUse, err := m.provideImages(ctx)
+	view := m.cfg.Store.View()
+	canCopyLive := volumes.CopiesLive(view.Nodes.Get(m.from.ID)) && volumes.CopiesLive(view.Nodes.Get(m.move.To.ID))
+	if err != nil || !isInUse || !canCopyLive {
+		return err
 	}
 	m.attempt = randomid.New()
 	defer m.reportProgress(ctx)()
-	err := localvolume.RepeatLivePass(func() (int64, error) {
+	err = localvolume.RepeatLivePass(func() (int64, error) {
 		before := m.copied.Load()
 		for _, r := range m.outermost() {
 			if err := m.copyPass(ctx, r.Name, true); err != nil {

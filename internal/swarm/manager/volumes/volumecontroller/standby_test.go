@@ -61,6 +61,8 @@ func (e *engines) RemoveStandby(_ context.Context, s *localvolume.Standby) error
 	return e.on(s.Node.ID, func(d *disk) { delete(d.standbys, s.ID) })
 }
 
+func (e *engines) ReadLeases(_ context.Context, node string) error { return e.on(node, func(*disk) {}) }
+
 func withStandby() option { return labeled(skeplabel.Standby, "1m") }
 
 // wantStandbys lets some time pass, and checks the content of the volume data in all standbys, such as "n2 rows".

@@ -1,0 +1,74 @@
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+// failoverFindings returns a note for each recent failover, a fault for each one that has left writes on a node that has
+// returned, and a fault for each owner whose data asks for an automatic failover and would not get it.
+func failoverFindings(v *store.View, now time.Time) (faults, notes []finding.Finding) {
+	for _, f := range volumes.Failovers(v) {
+		if f.IsAutomatic && now.Sub(f.At) < localvolume.FailoverNews {
+			notes = append(notes, finding.Finding{
+				Check: finding.Volume, Subject: "failover " + f.ID, Since: f.At, IsEvent: true,
+				Cause: fmt.Sprintf("Node %s was lost at %s, and %s later %s has switched to its standby on %s. "+
+					"What was written from %s until the switch is missing.",
+					f.From, utc(f.LastContact), f.At.Sub(f.LastContact).Round(time.Second), f.Owner, f.To, utc(f.DataTime)),
+				Remedy: fmt.Sprintf("Those writes stay on %s. When it is back, skep doctor says how to save them.", f.From),
+			})
+		}
+		places := slices.DeleteFunc(slices.Sorted(maps.Values(f.Copies)), func(place string) bool { return place == "" })
+		if len(places) > 0 && v.Nodes.Get(f.From.ID) != nil {
+			faults = append(faults, finding.Finding{
+				Check: finding.Volume, Subject: "writes before failover " + f.ID, Remedy: keptWritesRemedy(f.From, places),
+				Cause: fmt.Sprintf("Node %s has a copy of %s with writes from after %s, which its failover has given up: %s.",
+					f.From, f.Owner, utc(f.DataTime), words.List(places)),
+			})
+		}
+	}
+	obstacles, hasFault := volumes.FailoverObstacles(v), map[string]bool{}
+	for _, name := range slices.Sorted(maps.Keys(obstacles)) {
+		r := volumes.Get(v, name)
+		if owner := r.OwnerText(); obstacles[name] != nil && !hasFault[owner] && homeProblem(v, r) == "" {
+			hasFault[owner] = true
+			faults = append(faults, finding.Finding{
+				Check: finding.Volume, Subject: "failover of " + owner, Remedy: "Mend the cause, or remove failover: auto.",
+				Cause: fmt.Sprintf("The %s would not fail over by itself: %v.", owner, obstacles[name]),
+			})
+		}
+	}
+	cleanFindings(faults)
+	cleanFindings(notes)
+	return faults, notes
+}
+
+func keptWritesRemedy(node localvolume.Node, places []string) string {
+	var names, paths, removals []string
+	for _, place := range places {
+		if localvolume.IsDirectory(place) {
+			paths = append(paths, place)
+		} else {
+			names = append(names, node.String()+"/"+place)
+		}
+	}
+	if len(names) > 0 {
+		removals = append(removals, "run docker volume rm "+strings.Join(names, " "))
+	}
+	if len(paths) > 0 {
+		removals = append(removals, fmt.Sprintf("delete or move %s on %s", words.List(paths), node))
+	}
+	return fmt.Sprintf("If you need them, save the copy with skep volume export --node %s -o older.tar %s. Then %s.",
+		node, strings.Join(places, " "), strings.Join(removals, ", and "))
+}
+
+func utc(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }

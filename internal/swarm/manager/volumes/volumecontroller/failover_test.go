@@ -1,0 +1,149 @@
+package volumecontroller_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+)
+
+// leasedDatabase starts a database on n1 that would fail over to n2.
+func (s *swarm) leasedDatabase() {
+	s.Helper()
+	s.database("n1", withStandby(), func(spec *swarmv1.ServiceSpec) {
+		spec.Annotations.Labels[skeplabel.Failover] = skeplabel.FailoverAuto
+	})
+	s.wantStandbys(10*time.Second, "n2 rows")
+	if !volumes.StandbyStatus(s.store.View(), time.Now())["data"].FailsOver {
+		s.Fatalf("it has no lease: %v", volumes.FailoverObstacles(s.store.View()))
+	}
+}
+
+func (s *swarm) announceShutdown(node string) {
+	s.changeNode(node, func(n *swarmv1.Node) {
+		n.Description = proto.CloneOf(n.GetDescription())
+		n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, extension.ShutdownMoving.Plugin())
+	})
+}
+
+func (s *swarm) wantHome(after time.Duration, node string) {
+	s.Helper()
+	s.pass(after)
+	if got := s.record("data").Node.ID; got != node {
+		s.Fatalf("the home is %s, want %s; the lease is %+v", got, node, volumes.LeaseOf(s.store.View(), "data"))
+	}
+}
+
+func TestAutomaticFailover_waitsForTheLeaseAndReportsTheOldCopyUntilItIsGone(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.leasedDatabase()
+		s.setUp("n1", false)
+		lost := time.Now()
+		s.wantWaiting("db", "skep continues on n2 by itself")
+		if err := s.failOver(); err == nil || !strings.Contains(err.Error(), "until its lease has expired") {
+			s.Fatalf("a user's failover during the lease: %v", err)
+		}
+		s.wantHome(localvolume.LeaseTime-time.Since(lost), "n1")
+		s.wantHome(10*time.Second, "n2")
+		s.setUp("n1", true)
+		s.wantRunning("db", "n2")
+		s.wantStandbys(10*time.Second, "n3 rows")
+		if f := volumes.Failovers(s.store.View())[0]; !f.IsAutomatic || f.Copies["data"] != "data" {
+			s.Fatalf("the record is %+v", f)
+		}
+		s.engines.change("n1", func(d *disk) { d.remove("data") })
+		s.pass(10 * time.Second)
+		if f := volumes.Failovers(s.store.View())[0]; len(f.Copies) > 0 {
+			s.Errorf("after the copy's removal, the record is %+v", f)
+		}
+	})
+}
+
+func TestAutomaticFailover_beginsItsWaitAgainAfterEachReturn(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.leasedDatabase()
+		for range 3 {
+			s.setUp("n1", false)
+			s.wantHome(localvolume.LeaseTime, "n1")
+			s.setUp("n1", true)
+			s.pass(time.Second)
+		}
+		s.wantRunning("db", "n1")
+	})
+}
+
+func TestAutomaticFailover_leavesAStaleCopyToTheUser(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.leasedDatabase()
+		s.setUp("n1", false)
+		s.setUp("n2", false) // it may be with n1, and vouch for it
+		s.pass(5 * time.Minute)
+		s.setUp("n2", true)
+		s.wantHome(2*time.Minute, "n1")
+		s.wantWaiting("db", "the copy was stale", "skep volume failover data")
+		if err := s.failOver(); err != nil {
+			s.Fatal(err)
+		}
+		s.wantRunning("db", "n2")
+	})
+}
+
+func TestLease_isNotGivenIfOneDeathWouldEndTheMajority(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.leasedDatabase()
+		s.changeNode("n2", func(n *swarmv1.Node) {
+			n.Role, n.Spec = swarmv1.NodeRole_MANAGER, &swarmv1.NodeSpec{DesiredRole: swarmv1.NodeRole_MANAGER}
+		})
+		s.pass(time.Second)
+		err := volumes.FailoverObstacles(s.store.View())["data"]
+		if err == nil || !strings.Contains(err.Error(), "no majority without n2") {
+			s.Errorf("the obstacle is %v", err)
+		}
+		if answer := volumes.LeasesFor(s.store.View(), "n1"); len(answer.GetHeld()) > 0 || len(answer.GetFreeTaskIds()) != 1 {
+			s.Errorf("the home is told %v", answer)
+		}
+	})
+}
+
+func TestPlannedStop_takesTheLastWritesToTheStandbyAtAnySize(t *testing.T) {
+	for name, stop := range map[string]func(*swarm){
+		"shutdown": func(s *swarm) { s.announceShutdown("n1") },
+		"drain":    func(s *swarm) { s.setAvailability("n1", swarmv1.NodeSpec_DRAIN) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSwarm(t, func(s *swarm) {
+				s.leasedDatabase()
+				s.stuck = true
+				stop(s)
+				s.pass(20 * time.Second)
+				last := strings.Repeat("x", 2*moveLimit)
+				s.fill("n1", "data", last)
+				s.stuck = false
+				s.wantRunning("db", "n2")
+				if s.content("n2", "data") != last || len(volumes.Failovers(s.store.View())) > 0 {
+					s.Errorf("n2 has %q", s.content("n2", "data"))
+				}
+			})
+		})
+	}
+}
+
+func TestPlannedStop_thatCannotMoveTheDataCausesNoFailover(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.leasedDatabase()
+		s.setUp("n2", false)
+		s.announceShutdown("n1")
+		s.wantHome(10*time.Second, "n1")
+		s.setUp("n1", false)
+		s.setUp("n2", true)
+		s.wantHome(2*time.Minute, "n1")
+		s.wantWaiting("db", "n1 was shut down with its data")
+	})
+}
