@@ -31,7 +31,7 @@ func failoverFindings(v *store.View, now time.Time) (faults, notes []finding.Fin
 		if len(places) > 0 && v.Nodes.Get(f.From.ID) != nil {
 			faults = append(faults, finding.Finding{
 				Check: finding.Volume, Subject: "writes before failover " + f.ID, Remedy: keptWritesRemedy(f.From, places),
-				Cause: fmt.Sprintf("Node %s has a copy of %s with writes from after %s, which its failover has given up: %s.",
+				Cause: fmt.Sprintf("Node %s has the copy of %s that a failover has given up. Any writes there from after %s are missing from the current data: %s.",
 					f.From, f.Owner, utc(f.DataTime), words.List(places)),
 			})
 		}

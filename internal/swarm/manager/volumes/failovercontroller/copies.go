@@ -12,12 +12,8 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-const (
-	// copiesInterval is the time between two looks at the copies that failovers have given up.
-	copiesInterval = 3 * time.Second
-	// clockTolerance is how far the clock of a former home may be behind, without hiding its last writes.
-	clockTolerance = time.Minute
-)
+// copiesInterval is the time between two looks at the copies that failovers have given up.
+const copiesInterval = 3 * time.Second
 
 // followCopies keeps Failover.Copies up to date, and removes the records that have nothing more to report.
 func (c Controller) followCopies(ctx context.Context) {
@@ -58,13 +54,11 @@ func (c Controller) findCopy(ctx context.Context, f *localvolume.Failover, name 
 		f.Copies[name] = aside
 	case isGone, r.Node.ID == node && localvolume.OlderSince(place).IsZero(): // a user has deleted, chosen or replaced it
 		delete(f.Copies, name)
+	case f.Copies[name] == "" && r.Owner == "": // no service writes to it
+		delete(f.Copies, name)
 	case f.Copies[name] == "":
-		usage, err := c.Engines.Usage(ctx, node, name, 0)
-		isUnchanged := usage.LastChange != 0 && usage.LastChange < f.DataTime.Add(-clockTolerance).UnixNano()
-		if err == nil && !isUnchanged {
+		if usage, err := c.Engines.Usage(ctx, node, name, 1); err == nil {
 			f.Copies[name] = cmp.Or(usage.Path, name)
-		} else if err == nil && len(volumes.Occupants(v, node, name)) == 0 {
-			delete(f.Copies, name)
 		}
 	}
 }
