@@ -252,8 +252,8 @@ func assemble(
 	}
 	examiner.Dial = d.engines.DialNode
 	d.doctor = d.newDoctor(describer)
-	examiner.Report = func(ctx context.Context) any { return d.doctor.Examine(ctx) }
-	examiner.Facts = func(ctx context.Context) any { return d.doctor.NodeFacts(ctx) }
+	examiner.Report = func(ctx context.Context, _ bool) any { return d.doctor.Examine(ctx) }
+	examiner.Facts = func(ctx context.Context, quick bool) any { return d.doctor.NodeFacts(ctx, quick) }
 	previews := scheduler.Config{Others: d.engines.Reservations(), Strategy: cfg.Node.Strategy, Volumes: cfg.Node.Volumes}
 	forUsers := engineproxy.Config{
 		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,

@@ -5,8 +5,10 @@ import (
 	"context"
 	"net"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/lib/dockersocket"
@@ -47,17 +49,18 @@ func (cfg DaemonConfig) SharedFlags() map[string]string {
 
 // findings returns the problems that the node's components know of.
 func (d *nodeDaemon) findings() []finding.Finding {
-	all := append(d.cfg.Node.Findings.List(), d.socketFindings()...)
+	all := slices.Concat(d.cfg.Node.Findings.List(), d.socketFindings(), d.executor.MemoryKills())
 	lasting, _ := d.journal.Entries()
 	for _, e := range lasting {
-		all = append(all, finding.Finding{Check: finding.Log, Cause: loggedAt(e), Remedy: e.Remedy})
+		all = append(all, finding.Finding{Check: finding.Log, Subject: e.ID, Cause: loggedAt(e), Remedy: e.Remedy})
 	}
 	if d.dataPlane == nil {
 		return all
 	}
 	for _, warning := range d.dataPlane.Warnings() {
+		subject := warning[:strings.IndexAny(warning+":", ":0123456789")] // without durations and counts
 		all = append(all, finding.Finding{
-			Check: finding.Network, Cause: warning + ".",
+			Check: finding.Network, Subject: subject, Cause: warning + ".",
 			Remedy: "Check that the node reaches a manager and that the swarm has a leader, " +
 				"and run skep net doctor there.",
 		})
@@ -119,7 +122,10 @@ func (d *nodeDaemon) pathWarnings() (all []string) {
 func (d *nodeDaemon) healthMetrics() metrics.Health {
 	h := metrics.Health{
 		State: string(d.node.Local().State), Findings: map[string]int{}, Paths: map[metrics.Path]bool{},
-		LastBackup: d.node.LastBackup(),
+		LastBackup: d.node.LastBackup(), Faults: map[metrics.Fault]time.Time{},
+	}
+	for _, f := range d.doctor.Faults() {
+		h.Faults[metrics.Fault{Check: string(f.Check), Node: f.Node, Peer: f.Peer, Subject: f.Subject}] = f.Since
 	}
 	for _, f := range append(d.findings(), d.doctor.PlainEngines()...) {
 		h.Findings[string(f.Check)]++

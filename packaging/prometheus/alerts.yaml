@@ -231,3 +231,15 @@ groups:
           runbook: >-
             Read "journalctl -u skep-daemon" on that machine: it says why the renewal fails. The node must reach a
             manager on port 2377, and the clocks of both must be right.
+
+  # The rules above know some faults sooner. This one has all, and waits longer than a reboot takes.
+  - name: skep faults
+    rules:
+      - alert: SkepFault
+        expr: count by (job, check, node, peer, subject) (skep_fault_start_timestamp_seconds)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "skep doctor finds a fault ({{ $labels.check }}): {{ $labels.node }} {{ $labels.subject }}"
+          description: "It has lasted for a quarter of an hour."
+          runbook: 'Run "skep doctor" on a manager: it shows the cause and a remedy.'

@@ -173,3 +173,15 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkepPathDown", peer="dead"}', value: 1}
           - {labels: '{alertname="SkepNodeHasFindings", check="identity"}', value: 1}
+
+  - name: a fault that outlasts its leader, and a reboot
+    interval: 1m
+    input_series:
+      - {series: 'skep_fault_start_timestamp_seconds{job="a", instance="m1", check="replicas"}', values: "1x9 stale"}
+      - {series: 'skep_fault_start_timestamp_seconds{job="a", instance="m2", check="replicas"}', values: "_x10 1x10"}
+      - {series: 'skep_fault_start_timestamp_seconds{job="a", instance="m2", check="node"}', values: "_x12 1x5"}
+    promql_expr_test:
+      - expr: count by (alertname, check) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples:
+          - {labels: '{alertname="SkepFault", check="replicas"}', value: 1}

@@ -52,7 +52,7 @@ func (w networkTest) checkDiagnosis(t *testing.T, faults []pathFault) error {
 		t.Fatalf("%v: %s", err, r)
 	}
 	found := slices.DeleteFunc(report.Findings, func(f finding.Finding) bool {
-		return len(faults) > 0 && (f.Check != finding.Path || f.Node != "n2")
+		return f.Check == finding.Disk || len(faults) > 0 && (f.Check != finding.Path || f.Node != "n2") // disks are the host's
 	})
 	if !slices.EqualFunc(found, faults, func(f finding.Finding, fault pathFault) bool {
 		return f.Peer == "n3" && strings.Contains(f.Cause, fault.cause)

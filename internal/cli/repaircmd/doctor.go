@@ -115,6 +115,9 @@ func printDiagnosis(out io.Writer, r doctor.Report) error {
 			fmt.Fprintf(&text, "\n%s:\n", title)
 		}
 		for _, f := range all {
+			if !f.Since.IsZero() && time.Since(f.Since) > time.Minute { // otherwise it may only be the first sight
+				f.Cause += f.Since.UTC().Format(" Since 2006-01-02 15:04 UTC.")
+			}
 			fmt.Fprintf(&text, "- %s: %s\n  %s\n", strings.TrimSpace(f.Node+" "+string(f.Check)), f.Cause, f.Remedy)
 		}
 	}

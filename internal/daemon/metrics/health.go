@@ -8,11 +8,15 @@ import (
 
 // Health is a snapshot of a node's problems. Unlike [Swarm], a locked node has it, too.
 type Health struct {
-	State      string         // as in docker info
-	Findings   map[string]int // by their check
-	Paths      map[Path]bool  // whether each works
-	LastBackup time.Time      // zero if none is known
+	State      string              // as in docker info
+	Findings   map[string]int      // by their check
+	Paths      map[Path]bool       // whether each works
+	LastBackup time.Time           // zero if none is known
+	Faults     map[Fault]time.Time // with their starts; only on a manager that watches the swarm
 }
+
+// Fault identifies a fault that skep doctor finds in the swarm.
+type Fault struct{ Check, Node, Peer, Subject string }
 
 // Path is a port of another node.
 type Path struct{ PeerID, Peer, Port string }
@@ -33,6 +37,10 @@ func (now health) Collect(out chan<- prometheus.Metric) {
 	findings := newGauges(out, "skep_findings", "Problems of this node that skep doctor would report.", "check")
 	for check, n := range h.Findings {
 		findings.send(float64(n), check)
+	}
+	faults := newGauges(out, "skep_fault_start_timestamp_seconds", "Start of a current fault.", "check", "node", "peer", "subject")
+	for f, since := range h.Faults {
+		faults.send(seconds(since), f.Check, f.Node, f.Peer, f.Subject)
 	}
 	paths := newGauges(out, "skep_path_up", "Whether packets reach a port of another node.", "peer_id", "peer", "port")
 	for p, up := range h.Paths {

@@ -28,7 +28,7 @@ func exported(t *testing.T) map[string][]string {
 	m.Watch(func() metrics.Swarm { return leading })
 	m.WatchHealth(func() metrics.Health {
 		return metrics.Health{Findings: map[string]int{"": 1}, Paths: map[metrics.Path]bool{{}: true},
-			LastBackup: time.Now()}
+			LastBackup: time.Now(), Faults: map[metrics.Fault]time.Time{{}: time.Now()}}
 	})
 	all := map[string][]string{"up": {"job", "instance"}}
 	for name, family := range scrape(t, m) {

@@ -32,6 +32,7 @@ type Journal struct {
 
 // Entry is the latest of the log's entries about one fault.
 type Entry struct {
+	ID     string // empty unless the fault lasts
 	Text   string // the message, with its attributes
 	Remedy string // empty unless the fault lasts
 	Time   time.Time
@@ -78,7 +79,7 @@ func (j *Journal) record(r slog.Record) {
 			details = append(details, fmt.Sprintf("%s: %.300s", a.Key, a.Value.Resolve()))
 		}
 	}
-	entry := Entry{Text: r.Message, Remedy: lasting.remedy, Time: r.Time}
+	entry := Entry{ID: lasting.id, Text: r.Message, Remedy: lasting.remedy, Time: r.Time}
 	if len(details) > 0 {
 		entry.Text += " (" + strings.Join(details, ", ") + ")"
 	}

@@ -169,7 +169,7 @@ func metricNames(t *testing.T) []string {
 	})
 	m.WatchHealth(func() metrics.Health {
 		return metrics.Health{Findings: map[string]int{"": 1}, Paths: map[metrics.Path]bool{{}: true},
-			LastBackup: time.Now()}
+			LastBackup: time.Now(), Faults: map[metrics.Fault]time.Time{{}: time.Now()}}
 	})
 	m.WatchDisk(func() metrics.Disk { return metrics.Disk{Measured: true} })
 	m.Request(http.MethodGet, "/info", http.StatusOK, 0)

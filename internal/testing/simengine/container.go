@@ -37,6 +37,7 @@ type container struct {
 	state                      state
 	health                     string // of the health check; empty without one
 	exitCode                   int
+	oomKilled                  bool
 	created, started, finished time.Time
 	// waiters receive the exit code when their condition is met; each channel has a buffer of one.
 	waiters map[chan int]waitCondition

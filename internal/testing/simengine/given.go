@@ -78,6 +78,10 @@ func (e *Engine) SetState(ref string, s api.State) {
 	defer e.mu.Unlock()
 	if c, err := e.find(ref); err == nil {
 		c.state, c.exitCode, c.health = state(s.Status), s.ExitCode, ""
+		c.oomKilled = s.OOMKilled
+		if finished, err := time.Parse(time.RFC3339Nano, s.FinishedAt); err == nil {
+			c.finished = finished
+		}
 		if s.Health != nil {
 			c.health = string(s.Health.Status)
 		}

@@ -46,7 +46,9 @@ func (c *container) appendInspect(b []byte, e *Engine) []byte {
 	b = append(append(b, c.state...), '"')
 	flag("Running", c.alive())
 	flag("Paused", c.state == paused)
-	b = append(b, `,"Restarting":false,"OOMKilled":false,"Dead":false,"Pid":`...)
+	b = append(b, `,"Restarting":false`...)
+	flag("OOMKilled", c.oomKilled)
+	b = append(b, `,"Dead":false,"Pid":`...)
 	pid := int64(0)
 	if c.alive() {
 		pid = 4242

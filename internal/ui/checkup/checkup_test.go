@@ -111,3 +111,16 @@ func TestStatus_leavesOutWhatTheViewKnowsBetter(t *testing.T) {
 		t.Errorf("after a report without faults, the status is %+v", s)
 	}
 }
+
+func TestStatus_showsTheFaultOfAServiceThatLooksWell(t *testing.T) {
+	v := swarmOf(1)
+	v.Services = []*model.Service{{Name: "up", Desired: 1, Running: 1}, {Name: "down", Desired: 1}}
+	var report doctor.Report
+	for _, name := range []string{"up", "down", "removed"} {
+		report.Findings = append(report.Findings, finding.Finding{Check: finding.Replicas, Subject: finding.OfService(name)})
+	}
+	s := result{}.next(report, nil, v, time.Now()).statusFor(v, time.Now())
+	if len(s.Faults) != 1 || s.Faults[0].Subject != "service up" {
+		t.Errorf("the faults are %+v", s.Faults)
+	}
+}

@@ -1,10 +1,7 @@
 package checkup
 
 import (
-	"slices"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/model/finding"
@@ -20,25 +17,20 @@ type Status struct {
 	Examined time.Time // the end of the last one that has not failed; zero if there is none
 	Interval time.Duration
 
-	Faults []Fault // without those that the view has, too
+	Faults []finding.Finding // without those that the view has, too
 	// Remedies are for nodes that the view has as not ready, by name.
 	Remedies          map[string]string
 	Advice, Unchecked int // numbers of findings
-}
-
-// Fault is a finding with its age.
-type Fault struct {
-	finding.Finding
-	Since time.Time // of the first examination in a row that has found it
 }
 
 // result is what the examinations so far have found. It is immutable.
 type result struct {
 	examined, failed  time.Time
 	failure           string
-	faults            []Fault
+	faults            []finding.Finding
 	advice, unchecked int
 	down              map[string]bool // names of the nodes that were not ready
+	calm              map[string]bool // see calmServices
 }
 
 // next returns the result after another examination. If that has failed, the former faults stay.
@@ -47,31 +39,22 @@ func (r result) next(found doctor.Report, err error, v *model.View, now time.Tim
 		r.failure, r.failed = err.Error(), now
 		return r
 	}
-	since := map[finding.Finding]time.Time{}
-	for _, f := range r.faults {
-		since[identity(f.Finding)] = f.Since
+	finding.KeepStarts(found.Findings, r.faults, now) // only the leader remembers them
+	return result{
+		examined: now, faults: found.Findings, advice: len(found.Notes), unchecked: len(found.Unchecked),
+		down: downNodes(v), calm: calmServices(v),
 	}
-	out := result{examined: now, down: downNodes(v)}
-	for _, f := range found.Findings {
-		first, known := since[identity(f)]
-		if !known {
-			first = now
-		}
-		out.faults = append(out.faults, Fault{f, first})
-	}
-	out.advice, out.unchecked = len(slices.DeleteFunc(found.Notes, isAboutReplicas)), len(found.Unchecked)
-	return out
 }
 
-// identity returns a finding without what differs between examinations: figures, and the error after a colon.
-func identity(f finding.Finding) finding.Finding {
-	cause, _, _ := strings.Cut(f.Cause, ": ")
-	f.Cause, f.Remedy = strings.Join(strings.FieldsFunc(cause, unicode.IsDigit), ""), ""
-	return f
+// calmServices returns the subjects of the services in which a view sees no problem. Only their record can show one.
+func calmServices(v *model.View) map[string]bool {
+	calm := map[string]bool{}
+	for _, s := range v.Services {
+		isPaused := s.Update != nil && s.Update.Paused()
+		calm[finding.OfService(s.Name)] = s.Problem == "" && s.Running+s.Finished >= s.Desired && !isPaused
+	}
+	return calm
 }
-
-// isAboutReplicas reports whether a finding is about the tasks of a service. Views have that, and are newer.
-func isAboutReplicas(f finding.Finding) bool { return f.Check == finding.Replicas }
 
 func downNodes(v *model.View) map[string]bool {
 	down := map[string]bool{}
@@ -89,14 +72,13 @@ func (r result) statusFor(v *model.View, now time.Time) *Status {
 		Advice: r.advice, Unchecked: r.unchecked, Remedies: map[string]string{},
 	}
 	s.Pending = r.failure == "" && now.Sub(r.examined) > s.Interval+wantedTime+timeout
-	down := downNodes(v)
+	down, calm := downNodes(v), calmServices(v)
 	for _, f := range r.faults {
 		switch {
-		case isAboutReplicas(f.Finding):
+		case f.Check == finding.Replicas && (!calm[f.Subject] || !r.calm[f.Subject]): // the view shows it, or its end
 		case f.Check == finding.Node && down[f.Node]:
 			s.Remedies[f.Node] = f.Remedy
 		case f.Check == finding.Node && r.down[f.Node]: // it is back, or removed
-		case f.Check == finding.Volume && r.down[f.Node] && !down[f.Node]:
 		case f.Check == finding.Quorum && (down[f.Node] || r.down[f.Node]):
 		case f.Check == finding.Path && down[f.Peer]:
 		default:

@@ -1,13 +1,14 @@
 package pages
 
 import (
+	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/ui/checkup"
 )
 
 // diagnosis is what skep doctor adds to the overview.
 type diagnosis struct {
 	*checkup.Status
-	Listed []checkup.Fault
+	Listed []finding.Finding
 	More   int // faults that are not listed
 	Every  string
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -193,7 +194,7 @@ func problemOf(s *model.Service) (problem, bool) {
 	}
 	if t := firstWithoutData(s); t != nil {
 		p.LacksData, p.State = true, state{model.Failed, "waits for data"}
-		p.Reason = reason{sentences[swarmv1.Cause_WAITS_FOR_VOLUME], t.Name + " " + t.Error}
+		p.Reason = reason{extension.Explain(swarmv1.Cause_WAITS_FOR_VOLUME), t.Name + " " + t.Error}
 	}
 	p.Summary = strings.Join(summary, ". ")
 	return p, len(summary) > 0

@@ -94,7 +94,7 @@ func TestOverview_hasTheFindingsOfTheDoctor(t *testing.T) {
 		"no faults": {200, `{"Nodes":[{}]}`, "ready", []string{"No problems found", "every 1 min"}},
 		"a failure": {500, `{"message":"no store"}`, "ready", []string{">1 problem<", "examination failed", "no store"}},
 		"faults": {200, faults, "down", []string{
-			">3 problems<", "The &lt;b&gt;disk&lt;/b&gt; is full.", "Free space.", "First found", "Start the machine.",
+			">3 problems<", "The &lt;b&gt;disk&lt;/b&gt; is full.", "Free space.", "says skep doctor", "Start the machine.",
 		}},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -67,7 +67,7 @@ func TestWhy(t *testing.T) {
 		{
 			"a cause comes before the exit code",
 			model.Task{State: "failed", Error: extension.ExitMessage(137, extension.MessageUnhealthy)},
-			reason{sentences[swarmv1.Cause_UNHEALTHY], "task: non-zero exit (137): dockerexec: unhealthy container"},
+			reason{extension.Explain(swarmv1.Cause_UNHEALTHY), "task: non-zero exit (137): dockerexec: unhealthy container"},
 		},
 		{"only the code is known", model.Task{State: "failed", ExitCode: 127}, reason{"A command is not in the image.", ""}},
 		{"an unknown message stays as it is", model.Task{State: "failed", Error: "<b>odd</b>"}, reason{"", "<b>odd</b>"}},
@@ -85,7 +85,7 @@ func TestSentences_explainEveryCause(t *testing.T) {
 	for number := range swarmv1.Cause_Kind_name {
 		cause := swarmv1.Cause_Kind(number)
 		needsNone := cause <= swarmv1.Cause_OTHER || cause == swarmv1.Cause_EVICTED || cause == swarmv1.Cause_NOT_LISTENING_YET
-		if sentences[cause] == "" && !needsNone {
+		if extension.Explain(cause) == "" && !needsNone {
 			t.Errorf("cause %s has no sentence: add one to explain.go", cause)
 		}
 	}

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,8 +16,6 @@ const (
 	oldBackup = 7 * 24 * time.Hour
 	// rootNotice is how long before its end the CA's certificate is a fault.
 	rootNotice = 30 * 24 * time.Hour
-	// repeatedFailures is the number of recent failures from which a task that starts is expected to fail, too.
-	repeatedFailures = 3
 )
 
 // diagnosis is a Report in the making.
@@ -26,15 +23,11 @@ type diagnosis struct {
 	Facts
 	report Report
 	byID   map[string]*Member
-	// hostsUp has the machines of the nodes that are not down.
-	hostsUp map[host]bool
 	// byManagers has the problems of nodes that managers have posted.
 	byManagers map[topic]bool
 	// hidden is the result of hiddenNodes.
 	hidden map[string]bool
 }
-
-type host struct{ name, address string }
 
 // topic is a kind of problem on the node with a hostname.
 type topic struct {
@@ -44,16 +37,13 @@ type topic struct {
 
 // Diagnose returns the report for facts.
 func Diagnose(facts Facts) Report {
-	d := &diagnosis{Facts: facts, byID: make(map[string]*Member, len(facts.Nodes)), hostsUp: map[host]bool{}}
+	d := &diagnosis{Facts: facts, byID: make(map[string]*Member, len(facts.Nodes))}
 	d.report = Report{
 		Findings: []finding.Finding{}, Notes: []finding.Finding{}, Unchecked: []finding.Finding{},
 		Swarm: facts.Swarm != nil,
 	}
 	for i, m := range facts.Nodes {
 		d.byID[m.ID] = &facts.Nodes[i]
-		if !m.Down {
-			d.hostsUp[host{m.Hostname, m.Address}] = true
-		}
 	}
 	if d.Swarm != nil {
 		d.checkQuorum()
@@ -77,21 +67,24 @@ func Diagnose(facts Facts) Report {
 	}
 	d.checkVersions()
 	d.checkFlags()
-	for _, s := range d.Swarm.Services {
-		d.checkService(s)
-	}
 	d.report.Findings = append(d.report.Findings, d.Swarm.Findings...)
 	d.report.Notes = append(d.report.Notes, d.Swarm.Notes...)
-	d.checkRoot()
 	d.checkSigning()
-	d.checkGrants()
 	d.checkBackup()
 	return d.report
 }
 
+// fault adds the only fault of its kind on a node.
 func (d *diagnosis) fault(check finding.Check, node, cause, remedy string) {
-	d.report.Findings = append(d.report.Findings, finding.Finding{Check: check, Node: node, Cause: cause, Remedy: remedy})
+	d.faultOf("", check, node, cause, remedy)
 }
+
+// faultOf adds a fault that its subject tells from others of its kind.
+func (d *diagnosis) faultOf(subject string, check finding.Check, node, cause, remedy string) {
+	d.add(finding.Finding{Check: check, Node: node, Subject: subject, Cause: cause, Remedy: remedy})
+}
+
+func (d *diagnosis) add(f finding.Finding) { d.report.Findings = append(d.report.Findings, f) }
 
 func (d *diagnosis) note(check finding.Check, node, cause, remedy string) {
 	d.report.Notes = append(d.report.Notes, finding.Finding{Check: check, Node: node, Cause: cause, Remedy: remedy})
@@ -133,15 +126,20 @@ func (d *diagnosis) checkQuorum() {
 		}
 	}
 	if !followed {
-		d.fault(finding.Quorum, "",
-			fmt.Sprintf("No manager that %s reaches has a leader: the swarm needs %d of its %d managers.",
+		isLost := func(m Member) bool { return m.raft() == nil && !m.ShutsDown }
+		shutsDown := func(m Member) bool { return m.ShutsDown }
+		d.add(finding.Finding{
+			Check: finding.Quorum, IsReboot: slices.ContainsFunc(managers, shutsDown) && !slices.ContainsFunc(managers, isLost),
+			Cause: fmt.Sprintf("No manager that %s reaches has a leader: the swarm needs %d of its %d managers.",
 				d.Swarm.Examiner, len(managers)/2+1, len(managers)),
-			"Start or unlock the other managers, and let them reach each other. "+
-				"If they are lost for good, run skep recover.")
+			Remedy: "Start or unlock the other managers, and let them reach each other. " +
+				"If they are lost for good, run skep recover.",
+		})
 		return
 	}
 	for _, m := range managers {
 		switch raft := m.raft(); {
+		case m.isGone(): // its own fault says that it is a manager
 		case leader != nil && slices.Contains(leader.Unreachable, m.ID):
 			d.fault(finding.Quorum, m.Hostname, fmt.Sprintf("The leader does not reach the manager %s.", m.Hostname),
 				"Start or unlock it, and let the managers reach each other. "+
@@ -171,7 +169,7 @@ func (d *diagnosis) addManagersFindings() {
 		for _, f := range m.Facts.Findings {
 			if m.isAboutOther(f) && !added[f] {
 				added[f], d.byManagers[topic{f.Check, f.Node}] = true, true
-				d.report.Findings = append(d.report.Findings, f)
+				d.add(f)
 			}
 		}
 	}
@@ -264,75 +262,9 @@ func (d *diagnosis) checkFlags() {
 	for _, flag := range slices.Sorted(maps.Keys(values)) {
 		if len(slices.Compact(values[flag])) > 1 {
 			cause := fmt.Sprintf("The managers differ in --%s: %s.", flag, strings.Join(described[flag], "; "))
-			d.fault(finding.Flags, "", printable(cause),
+			d.faultOf(printable("--"+flag), finding.Flags, "", printable(cause),
 				"Give all managers the same value in /etc/skep/daemon.json, and restart skep on one at a time.")
 		}
-	}
-}
-
-func (d *diagnosis) checkService(s Service) {
-	if s.Held {
-		d.note(finding.Replicas, "", fmt.Sprintf("Service %s was created by a deploy that has not started it yet.", s.Name),
-			"If that deploy has ended, run skep deploy again.")
-		return
-	}
-	tasks := "docker service ps --no-trunc " + s.Name
-	if s.Paused {
-		d.note(finding.Replicas, "", fmt.Sprintf("The update of service %s is paused.", s.Name),
-			"See why with "+tasks+", and then update the service again or roll it back.")
-	}
-	if s.Exited > 0 {
-		d.note(finding.Replicas, "",
-			fmt.Sprintf("A replica of service %s has exited with 0, and on-failure does not restart it.", s.Name),
-			"If it is meant to keep running, start it with docker service update --force "+s.Name+".")
-	}
-	if s.Running >= s.Desired {
-		if !s.Paused && total(s.Pending) > s.Starting {
-			d.note(finding.Replicas, "",
-				fmt.Sprintf("Service %s runs, but its new tasks do not start.", s.Name)+reasons(" Waiting", s.Pending),
-				"Run "+tasks+": the column ERROR has the details.")
-		}
-		return
-	}
-	runs := fmt.Sprintf("Service %s runs %d of %d tasks.", s.Name, s.Running, s.Desired)
-	if s.Running+s.Starting >= s.Desired && (s.Job || total(s.Failed) < repeatedFailures) {
-		d.note(finding.Replicas, "", runs+" The others are starting.", "Run skep doctor again in a minute.")
-		return
-	}
-	remedy := "Run " + tasks + ": the column ERROR has the details."
-	if s.OutOfRestarts > 0 {
-		runs += fmt.Sprintf(" Exited with 0 and not restarted: %d.", s.OutOfRestarts)
-		remedy = fmt.Sprintf("See why with docker service logs %s. If its restart attempts are used up, "+
-			"start it again with docker service update --force %[1]s.", s.Name)
-	}
-	if s.Pending["volume"] > 0 {
-		remedy += " A replica waits for the node with its data, or for you to choose a copy: see skep volume ls."
-	}
-	d.fault(finding.Replicas, "", runs+reasons(" Waiting", s.Pending)+reasons(" Recently failed", s.Failed), remedy)
-}
-
-func total(counts map[string]int) (n int) {
-	for _, count := range counts {
-		n += count
-	}
-	return n
-}
-
-func reasons(title string, counts map[string]int) string {
-	if len(counts) == 0 {
-		return ""
-	}
-	var parts []string
-	for _, reason := range slices.Sorted(maps.Keys(counts)) {
-		parts = append(parts, fmt.Sprintf("%d (%s)", counts[reason], cmp.Or(reason, "other")))
-	}
-	return title + ": " + strings.Join(parts, ", ") + "."
-}
-
-func (d *diagnosis) checkRoot() {
-	if end := d.Swarm.RootExpires; !end.IsZero() && end.Sub(d.Now) < rootNotice {
-		d.fault(finding.Certificate, "", "The certificate of the swarm's CA is valid only until "+date(end)+".",
-			"Replace it with docker swarm ca --rotate.")
 	}
 }
 
@@ -351,14 +283,6 @@ func (d *diagnosis) checkSigning() {
 	d.fault(finding.Certificate, "", cause, remedy)
 }
 
-func (d *diagnosis) checkGrants() {
-	for _, o := range d.Swarm.Overlaps {
-		cause := fmt.Sprintf("The stack %s overlaps the stack %s of the user %s: "+
-			"both can name the same volumes and other objects.", o.Stack, o.Granted, o.User)
-		d.fault(finding.Access, "", cause, "Rename one of the stacks, and check skep volume ls for volumes that both use.")
-	}
-}
-
 func (d *diagnosis) checkBackup() {
 	const remedy = "Run skep backup on a manager, or enable skep-backup.timer there."
 	switch last := d.Swarm.LastBackup; {
@@ -366,7 +290,7 @@ func (d *diagnosis) checkBackup() {
 		d.note(finding.Backup, "", "No backup of the swarm is recorded.", remedy)
 	case d.Now.Sub(last) > oldBackup:
 		days := int(d.Now.Sub(last).Hours() / 24)
-		d.note(finding.Backup, "", fmt.Sprintf("The last backup is %d days old.", days), remedy)
+		d.fault(finding.Backup, "", fmt.Sprintf("The last backup is %d days old.", days), remedy)
 	}
 }
 

@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,14 +17,15 @@ const (
 	// minCertificateLeft is below the fifth of its time at which a certificate is renewed at the latest.
 	minCertificateLeft = 0.15
 
-	// A disk gets a note from nearlyFull percent on. It is a fault if less than minFree bytes are left then,
-	// or from full percent on.
+	// A disk is a fault from nearlyFull percent of its space on, or from full percent of its inodes.
 	nearlyFull, full = 90, 99
-	minFree          = 2 << 30
 )
 
 func (d *diagnosis) checkMember(m Member) {
 	d.checkPresence(m)
+	if m.isGone() {
+		return
+	}
 	d.checkNAT(m)
 	if m.Facts == nil {
 		d.checkDescription(m)
@@ -32,8 +34,8 @@ func (d *diagnosis) checkMember(m Member) {
 	d.checkState(m)
 	for _, f := range m.Facts.Findings {
 		if !m.isAboutOther(f) && !d.byManagers[topic{f.Check, m.Hostname}] {
-			f.Node = m.Hostname
-			d.report.Findings = append(d.report.Findings, f)
+			// Neither a node's clock nor its marks may decide when a message is sent.
+			d.add(finding.Finding{Check: f.Check, Node: m.Hostname, Peer: f.Peer, Subject: f.Subject, Cause: f.Cause, Remedy: f.Remedy})
 		}
 	}
 	for _, f := range m.Facts.Notes {
@@ -52,34 +54,21 @@ func (d *diagnosis) checkMember(m Member) {
 
 // checkDescription reports what the managers know of a node that has not answered.
 func (d *diagnosis) checkDescription(m Member) {
-	if m.Down {
-		return
-	}
 	if m.DiskNearlyFull {
-		d.note(finding.Disk, m.Hostname, fmt.Sprintf("The engine's disk on %s is nearly full.", m.Hostname), diskRemedy)
+		d.fault(finding.Disk, m.Hostname, fmt.Sprintf("The engine's disk on %s is nearly full.", m.Hostname), diskRemedy)
 	}
 	for _, c := range m.PortConflicts {
-		d.fault(finding.Port, m.Hostname, c.Cause(m.Hostname), c.Remedy())
+		d.faultOf(fmt.Sprint(c.Number, "/", c.Protocol), finding.Port, m.Hostname, c.Cause(m.Hostname), c.Remedy())
 	}
 }
 
 func (d *diagnosis) checkPresence(m Member) {
 	name := m.Hostname
 	switch {
-	case m.Down && d.hasRejoined(m):
-		d.fault(finding.Node, name,
-			fmt.Sprintf("Node %s is down, and its machine %s is in the swarm with a new ID.", m.ID, name),
-			fmt.Sprintf("Remove the former node with %s.", m.removal()))
-	case m.Down && m.Drained && !m.Manager:
-		d.note(finding.Node, name, fmt.Sprintf("Node %s is drained and down.", name),
-			fmt.Sprintf("If it does not come back, run docker node rm %s.", m.ID))
-	case m.Down:
-		d.fault(finding.Node, name, fmt.Sprintf("Node %s at %s is down: the leader gets no heartbeats.", name, m.Address),
-			fmt.Sprintf("Start the machine, its engine and skep, and run skep doctor there. "+
-				"After a restore, or if all addresses have changed, run skep reconnect with those of the nodes. "+
-				"If it is lost for good, run %s.", m.removal()))
+	case m.Down, m.ShutsDown:
+		d.checkAbsence(m)
 	case m.Outcome == Silent:
-		d.fault(finding.Node, name,
+		d.faultOf("node "+m.ID, finding.Node, name,
 			fmt.Sprintf("Node %s at %s does not answer the manager %s.", name, m.Address, d.Swarm.Examiner),
 			"Run skep doctor there: its skep may be stopped, locked, frozen or overloaded, or cut off from this manager.")
 	case m.Outcome == Garbled:
@@ -99,8 +88,42 @@ func (d *diagnosis) checkPresence(m Member) {
 	}
 }
 
-// hasRejoined reports whether a node that is up has the hostname and the address of m.
-func (d *diagnosis) hasRejoined(m Member) bool { return d.hostsUp[host{m.Hostname, m.Address}] }
+// checkAbsence adds the one finding about a node that is down or shuts down, with all that follows from that.
+func (d *diagnosis) checkAbsence(m Member) {
+	name, consequences := m.Hostname, d.Swarm.Consequences[m.ID]
+	f := finding.Finding{
+		Check: finding.Node, Node: name, Subject: "node " + m.ID, Since: m.Changed,
+		IsReboot: (m.ShutsDown || m.Drained) && !d.Swarm.Outages[m.ID],
+		Cause:    fmt.Sprintf("Node %s at %s is down: the leader gets no heartbeats.", name, m.Address),
+		Remedy:   "Start the machine, and run skep doctor there; after a restore or new addresses, run skep reconnect.",
+	}
+	isSuccessor := func(o Member) bool { return !o.Down && o.Hostname == name && o.Address == m.Address }
+	switch {
+	case m.Down && slices.ContainsFunc(d.Nodes, isSuccessor):
+		f.Cause = fmt.Sprintf("Node %s is down, and its machine %s is in the swarm with a new ID.", m.ID, name)
+		f.Remedy = "It will not return."
+	case m.Down && m.Drained && !m.Manager && len(consequences) == 0:
+		d.note(finding.Node, name, fmt.Sprintf("Node %s is drained and down.", name),
+			fmt.Sprintf("If it does not come back, run docker node rm %s.", m.ID))
+		return
+	case m.ShutsDown:
+		f.Subject = "shutdown of " + f.Subject // so that a moment of silence after the boot does not continue this fault
+		f.Cause = fmt.Sprintf("Node %s has announced a shutdown, and is not back.", name)
+		f.Remedy = "Start the machine. If it is up, run systemctl restart skep-daemon there."
+	}
+	if m.Manager {
+		f.Cause += " The swarm lacks it as a manager."
+	}
+	for _, c := range consequences {
+		f.Cause += " " + printable(c.Cause)
+		f.Remedy = strings.TrimSpace(f.Remedy + " " + printable(c.Remedy))
+	}
+	f.Remedy += " To give the node up, run " + m.removal() + "."
+	d.add(f)
+}
+
+// isGone reports whether the member's absence explains all else that is wrong with it.
+func (m Member) isGone() bool { return m.ShutsDown || m.Down && m.Facts == nil }
 
 // removal returns the commands that remove the member from the swarm.
 func (m Member) removal() string {
@@ -209,13 +232,11 @@ func (d *diagnosis) checkDisk(name string, disk Disk) {
 		d.unchecked(finding.Disk, name, fmt.Sprintf("The disk with %s on %s was not measured: %s.", disk.Dir, name,
 			disk.Error),
 			"Check it with df there.")
-	case disk.Used >= full || disk.Used >= nearlyFull && disk.Free < minFree:
-		d.fault(finding.Disk, name, space, diskRemedy)
-	case disk.InodesUsed >= full:
-		d.fault(finding.Disk, name, fmt.Sprintf("The disk with %s on %s has hardly any free inodes.", disk.Dir, name),
-			"Remove files there, such as unused images.")
 	case disk.Used >= nearlyFull:
-		d.note(finding.Disk, name, space, diskRemedy)
+		d.faultOf(disk.Dir, finding.Disk, name, space, diskRemedy)
+	case disk.InodesUsed >= full:
+		d.faultOf(disk.Dir, finding.Disk, name, fmt.Sprintf("The disk with %s on %s has hardly any free inodes.", disk.Dir, name),
+			"Remove files there, such as unused images.")
 	}
 }
 
@@ -231,13 +252,14 @@ func (d *diagnosis) checkPaths(m Member) {
 			continue // checkNAT names the cause
 		}
 		if peer := d.byID[p.PeerID]; peer != nil {
-			if peer.Down && peer.Facts == nil {
+			if peer.isGone() {
 				continue // one finding about that node is enough
 			}
 			p.Peer = peer.Hostname
 		}
 		if f, faulty := p.Finding(m.Hostname); faulty {
-			d.report.Findings = append(d.report.Findings, f)
+			f.Subject = p.PortName()
+			d.add(f)
 		} else if p.State() == pathprobe.Untested {
 			d.unchecked(finding.Path, m.Hostname,
 				fmt.Sprintf("Node %s was too busy to probe port %s of %s.", m.Hostname, p.PortName(), p.Peer),

@@ -59,7 +59,7 @@ func TestDiagnose_checksDisks(t *testing.T) {
 		faults, notes, unchecked []string
 	}{
 		"small":       {disk: doctor.Disk{Used: 89, Free: gib / 100}},
-		"large":       {disk: doctor.Disk{Used: 90, Free: 2 * gib}, notes: []string{"disk n1: 90% full: 2048 MiB"}},
+		"large":       {disk: doctor.Disk{Used: 90, Free: 2 * gib}, faults: []string{"disk n1: 90% full: 2048 MiB"}},
 		"little left": {disk: doctor.Disk{Used: 90, Free: gib}, faults: []string{"disk n1: 90% full"}},
 		"full":        {disk: doctor.Disk{Used: 99, Free: 9 * gib}, faults: []string{"disk n1: 99% full"}},
 		"no inodes":   {disk: doctor.Disk{InodesUsed: 99, Free: gib}, faults: []string{"disk n1: inodes"}},
@@ -107,7 +107,7 @@ func TestDiagnose_recognizesTheFormerNodeOfAMachine(t *testing.T) {
 	}
 }
 
-func TestDiagnose_namesAnExternalCAThatDoesNotSignAndOverlappingStacks(t *testing.T) {
+func TestDiagnose_namesAnExternalCAThatDoesNotSign(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	m := doctor.Member{ID: "a", Hostname: "n1", Manager: true, Asked: now, Received: now}
 	m.Facts = &doctor.NodeFacts{
@@ -116,10 +116,9 @@ func TestDiagnose_namesAnExternalCAThatDoesNotSignAndOverlappingStacks(t *testin
 	}
 	swarm := &doctor.SwarmFacts{
 		LastBackup: now, Unsigned: []string{"n3"}, ExternalCAs: []string{"https://ca.example"},
-		Overlaps: []doctor.Overlap{{Stack: "shop_eu", Granted: "shop", User: "ci"}},
 	}
 	report := doctor.Diagnose(doctor.Facts{Now: now, Nodes: []doctor.Member{m}, Swarm: swarm})
-	want(t, "faults", report.Findings, "certificate: such as n3", "access: shop_eu overlaps the stack shop of the user ci")
+	want(t, "faults", report.Findings, "certificate: such as n3")
 	if remedy := report.Findings[0].Remedy; !strings.Contains(remedy, "https://ca.example") {
 		t.Errorf("got the remedy %q", remedy)
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -76,7 +77,9 @@ type Doctor struct {
 	cfg     Config
 	surveys singleflight.Group // concurrent examinations share their probes
 
-	lastEngine *EngineFacts // nil until the engine has answered; only Run uses it
+	lastEngine *EngineFacts                      // nil until the engine has answered; only Run uses it
+	engine     atomic.Pointer[EngineStatus]      // the last result of Run
+	faults     atomic.Pointer[[]finding.Finding] // of the last report of Watch
 
 	mu      sync.Mutex // guards watched
 	watched []watchedPath
@@ -92,44 +95,36 @@ func New(cfg Config) *Doctor {
 }
 
 // Examine examines the swarm if this node runs a manager, and otherwise this node. It needs no leader.
-func (d *Doctor) Examine(ctx context.Context) Report {
+func (d *Doctor) Examine(ctx context.Context) Report { return d.examine(ctx, false) }
+
+func (d *Doctor) examine(ctx context.Context, quick bool) (r Report) {
 	if s := d.cfg.Node.Store(); s != nil {
-		return Diagnose(d.swarmFacts(ctx, s))
+		r = Diagnose(d.swarmFacts(ctx, s, quick))
+	} else {
+		f := d.ownFacts(ctx, quick)
+		r = Diagnose(Facts{Now: f.Ended, Nodes: []Member{{ID: f.ID, Hostname: f.Hostname, Facts: &f}}})
 	}
-	f := d.ownFacts(ctx)
-	return Diagnose(Facts{Now: f.Ended, Nodes: []Member{{ID: f.ID, Hostname: f.Hostname, Facts: &f}}})
+	finding.KeepStarts(r.Findings, d.Faults(), time.Now())
+	return r
 }
 
-// NodeFacts returns this node's facts, cut to the limits that managers accept.
-func (d *Doctor) NodeFacts(ctx context.Context) NodeFacts {
-	f := d.ownFacts(ctx)
+// NodeFacts returns this node's facts, cut to the limits that managers accept. With quick, it sends no probe
+// and no request to the engine, and relies on those of Run.
+func (d *Doctor) NodeFacts(ctx context.Context, quick bool) NodeFacts {
+	f := d.ownFacts(ctx, quick)
 	f.limitLists()
 	return f
 }
 
-// ownFacts examines this node, and probes its paths.
-func (d *Doctor) ownFacts(ctx context.Context) NodeFacts {
-	ctx, cancel := context.WithTimeout(ctx, localTimeout)
-	defer cancel()
+// ownFacts examines this node.
+func (d *Doctor) ownFacts(ctx context.Context, quick bool) NodeFacts {
 	f := NodeFacts{Version: d.cfg.Version, SharedFlags: d.cfg.SharedFlags, Began: time.Now()}
-	surveyed := d.surveys.DoChan("", func() (any, error) {
-		survey := d.survey(context.WithoutCancel(ctx), true) // ends after pathprobe.Timeout
-		d.remember(survey.Paths, false)
-		return survey, nil
-	})
-	engine := d.cfg.Engine(ctx)
-	select {
-	case result := <-surveyed:
-		f.Survey = result.Val.(pathprobe.Survey)
-	case <-ctx.Done():
-		select {
-		case result := <-surveyed:
-			f.Survey = result.Val.(pathprobe.Survey)
-		default:
-			f.Survey.Error = "the probes did not end in time"
-		}
+	var engine EngineStatus
+	if quick {
+		engine, f.Survey = d.lastProbes()
+	} else {
+		engine, f.Survey = d.probe(ctx)
 	}
-	f.Survey.Paths = slices.Clone(f.Survey.Paths) // shared with concurrent examinations
 
 	local := d.cfg.Node.Local()
 	f.ID, f.State, f.Error = local.NodeID, local.State, local.Error
@@ -147,6 +142,41 @@ func (d *Doctor) ownFacts(ctx context.Context) NodeFacts {
 	f.cleanTexts() // they contain names that other nodes have chosen
 	f.Ended = time.Now()
 	return f
+}
+
+// probe examines the engine and the paths thoroughly.
+func (d *Doctor) probe(ctx context.Context) (_ EngineStatus, found pathprobe.Survey) {
+	ctx, cancel := context.WithTimeout(ctx, localTimeout)
+	defer cancel()
+	surveyed := d.surveys.DoChan("", func() (any, error) {
+		survey := d.survey(context.WithoutCancel(ctx), true) // ends after pathprobe.Timeout
+		d.remember(survey.Paths, false)
+		return survey, nil
+	})
+	engine := d.cfg.Engine(ctx)
+	select {
+	case result := <-surveyed:
+		found = result.Val.(pathprobe.Survey)
+	case <-ctx.Done():
+		select {
+		case result := <-surveyed:
+			found = result.Val.(pathprobe.Survey)
+		default:
+			found.Error = "the probes did not end in time"
+		}
+	}
+	found.Paths = slices.Clone(found.Paths) // shared with concurrent examinations
+	return engine, found
+}
+
+// lastProbes returns the engine's status and the faulty paths as Run has found them.
+func (d *Doctor) lastProbes() (_ EngineStatus, found pathprobe.Survey) {
+	for _, p := range d.Paths() {
+		if p.Faulty {
+			found.Paths = append(found.Paths, p.Path)
+		}
+	}
+	return *cmp.Or(d.engine.Load(), &EngineStatus{}), found
 }
 
 func engineFacts(e EngineStatus, local node.Local) EngineFacts {

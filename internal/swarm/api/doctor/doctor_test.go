@@ -11,10 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/api/users"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/network/pathprobe"
@@ -41,6 +43,13 @@ func runScenarios(t *testing.T, scenarios []scenario) {
 					t.Errorf("took %s", took)
 				}
 				want(t, "faults", report.Findings, c.faults...)
+				keys := map[string]bool{}
+				for _, f := range report.Findings {
+					if keys[f.Key()] || f.Since.IsZero() {
+						t.Errorf("a fault lacks a key of its own, or a start: %+v", f)
+					}
+					keys[f.Key()] = true
+				}
 				want(t, "notes", report.Notes, c.notes...)
 				aboutWireGuard := func(f finding.Finding) bool { return strings.Contains(f.Cause, "WireGuard") }
 				want(t, "unchecked", slices.DeleteFunc(report.Unchecked, aboutWireGuard), c.unchecked...)
@@ -116,7 +125,7 @@ func TestExamine_checksThatNodesAnswer(t *testing.T) {
 		{name: "closed to managers", cause: func(s *swarm) {
 			full := extension.DiskNearlyFull.Plugin()
 			describe(s.n(4), append(extension.Capabilities{Skep: true, EngineAPI: "none"}.Plugins(), full)...)
-		}, notes: []string{"disk n4: nearly full"}, unchecked: []string{"node n4: --engine-api none"}},
+		}, faults: []string{"disk n4: nearly full"}, unchecked: []string{"node n4: --engine-api none"}},
 	})
 }
 
@@ -234,7 +243,7 @@ func TestExamine_checksVersionsAndBackups(t *testing.T) {
 		}, notes: []string{"version: an earlier one on n4, n5"},
 			unchecked: []string{"version n4: old", "version n5: old"}},
 		{name: "a recent backup", cause: backup(6 * day)},
-		{name: "an old backup", cause: backup(8 * day), notes: []string{"backup: 8 days old"}},
+		{name: "an old backup", cause: backup(8 * day), faults: []string{"backup: 8 days old"}},
 		{name: "no backup", cause: func(s *swarm) { s.lastBackup = time.Time{} }, notes: []string{"backup: No backup"}},
 	})
 }
@@ -268,24 +277,25 @@ func TestExamine_checksReplicas(t *testing.T) {
 	}
 	runScenarios(t, []scenario{
 		{name: "running", cause: web(failed, running)},
-		{name: "starting", cause: web(failed, starting), notes: []string{"replicas: The others are starting"}},
+		{name: "starting", cause: web(starting), notes: []string{"replicas: have not started yet"}},
+		{name: "restarting", cause: web(failed, starting), faults: []string{"replicas: The program ended with an error"}},
 		{name: "starting for too long", cause: func(s *swarm) {
 			web(starting)(s)
-			time.Sleep(time.Minute)
-		}, faults: []string{"replicas: Service web runs 0 of 1 tasks. Waiting: 1 (starting)"}},
-		{name: "failing", cause: web(failed, failed, failed, starting), faults: []string{"replicas: Recently failed: 3"}},
-		{name: "without a node", cause: web(unplaced), faults: []string{"replicas: Waiting: 1"}},
+			time.Sleep(10 * time.Minute)
+		}, faults: []string{"replicas: Service web runs 0 of 1 tasks."}},
+		{name: "failing", cause: web(failed, failed, failed, starting), faults: []string{"replicas: keeps failing"}},
+		{name: "without a node", cause: web(unplaced), faults: []string{"replicas: pending: no suitable node"}},
 		{name: "an update without a node", cause: func(s *swarm) {
 			web(running)(s)
 			s.create(&swarmv1.Task{Id: "next", ServiceId: "s", Slot: 1, DesiredState: swarmv1.TaskState_READY, Status: unplaced})
-		}, notes: []string{"replicas: new tasks do not start"}},
-		{name: "without its volume", cause: web(lacksData), faults: []string{"replicas: Waiting: 1 (volume)"}},
+		}, faults: []string{"replicas: runs 1 of 1 tasks. A new task is pending"}},
+		{name: "without its volume", cause: web(lacksData), faults: []string{"replicas: waits for the volume db"}},
 		{name: "on a node that is down", cause: func(s *swarm) {
 			web(running)(s)
 			s.n(5).goDown()
-		}, faults: []string{"node n5: is down", "replicas: runs 0 of 1"}},
+		}, faults: []string{"node n5: no heartbeats. Service web runs 0 of 1"}},
 		{name: "paused", cause: func(s *swarm) { s.addWeb(swarmv1.UpdateStatus_PAUSED, running) },
-			notes: []string{"replicas: is paused"}},
+			faults: []string{"replicas: is paused"}},
 	})
 }
 
@@ -335,7 +345,7 @@ func TestExamine_showsEachPostedProblemOnce(t *testing.T) {
 
 // lie makes the machine answer with its present facts, after a change.
 func (m *machine) lie(change func(*doctor.NodeFacts)) {
-	facts := m.NodeFacts(m.swarm.t.Context())
+	facts := m.NodeFacts(m.swarm.t.Context(), false)
 	facts.Began = time.Now()
 	change(&facts)
 	m.rawAnswer = answerWith(facts)
@@ -455,5 +465,16 @@ func TestExamine_findsServicesThatHaveUsedUpTheirRestartsWithoutFailing(t *testi
 		{name: "restarted only after failures", cause: exited(replicated, swarmv1.RestartPolicy_ON_FAILURE),
 			notes: []string{"replicas: has exited with 0"}},
 		{name: "a job", cause: exited(job, swarmv1.RestartPolicy_ANY)},
+	})
+}
+
+func TestExamine_namesAStackThatOverlapsAGrant(t *testing.T) {
+	inSwarm(t, 1, 1, func(s *swarm) {
+		web := &swarmv1.Annotations{Name: "web", Labels: map[string]string{swarmv1.LabelStack: "shop_eu"}}
+		s.create(&swarmv1.Service{Id: "s", Spec: &swarmv1.ServiceSpec{Annotations: web}}, &swarmv1.Resource{
+			Id: "r", Kind: "skep.users", Annotations: &swarmv1.Annotations{Name: users.ResourceName},
+			Payload: &anypb.Any{Value: []byte(`{"Users": [{"Name": "ci", "Stacks": ["shop"]}]}`)},
+		})
+		want(t, "faults", s.examine().Findings, "access: shop_eu overlaps the stack shop of the user ci")
 	})
 }

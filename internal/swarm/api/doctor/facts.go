@@ -45,35 +45,17 @@ type Facts struct {
 
 // SwarmFacts is what a manager's store has besides the nodes.
 type SwarmFacts struct {
-	Examiner    string // hostname
-	Services    []Service
-	LastBackup  time.Time // zero for none
-	RootExpires time.Time // of the CA's certificate; zero if unknown
+	Examiner   string    // hostname
+	LastBackup time.Time // zero for none
 	// Unsigned has the names of the nodes that have waited for a certificate for longer than signTime.
 	Unsigned    []string
 	ExternalCAs []string // URLs
-	Overlaps    []Overlap
 	// Findings and Notes go into the report as they are.
 	Findings, Notes []finding.Finding
-}
-
-// Overlap is a deployed stack that shares names with a stack that is granted to a user.
-type Overlap struct{ Stack, Granted, User string }
-
-// Service is the state of a service's replicas.
-type Service struct {
-	Name             string
-	Desired, Running int
-	// Starting counts the new tasks that meet no obstacle.
-	Starting int
-	// OutOfRestarts counts the tasks that have exited with 0, and have no restart attempts left.
-	OutOfRestarts int
-	// Exited counts the replicas that have exited with 0, and are restarted only after a failure.
-	Exited int
-	// Pending and Failed count tasks by their reasons, as the metrics do.
-	Pending, Failed map[string]int
-	Job, Paused     bool // Paused is about its update
-	Held            bool // see skeplabel.HeldLabel
+	// Consequences has the faults that are part of the fault of a node that is away, by its ID. Outages has the IDs of
+	// the nodes without which a service has stopped.
+	Consequences map[string][]finding.Finding
+	Outages      map[string]bool
 }
 
 // Member is a node as the store has it, and its answer.
@@ -81,6 +63,8 @@ type Member struct {
 	ID, Hostname, Address string
 	Manager               bool
 	Down, Drained         bool
+	ShutsDown             bool      // from the announcement of its shutdown until its return
+	Changed               time.Time // of its record
 	DiskNearlyFull        bool
 	PortConflicts         []extension.PortConflict
 	// BehindNAT is the node's tunnel address if that is a local one, while Address is a NAT router's.

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // swarm is a healthy swarm in memory, with a real Doctor and Prober on each machine. n1 leads.
 type swarm struct {
-	t          *testing.T
+	t          testing.TB
 	store      *store.Store
 	machines   []*machine
 	byID       map[string]*machine
@@ -75,16 +75,18 @@ type machine struct {
 // inSwarm runs test in a bubble with the machines n1, n2 …, of which the first ones are managers.
 func inSwarm(t *testing.T, size, managers int, test func(*swarm)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		s := &swarm{
-			t: t, store: storetest.New(t), lastBackup: time.Now(),
-			byID: map[string]*machine{}, byAddress: map[netip.Addr]*machine{},
-		}
-		for i := range size {
-			s.add(i+1, i < managers)
-		}
-		test(s)
-	})
+	synctest.Test(t, func(t *testing.T) { test(newSwarm(t, size, managers)) })
+}
+
+func newSwarm(t testing.TB, size, managers int) *swarm {
+	s := &swarm{
+		t: t, store: storetest.New(t), lastBackup: time.Now(),
+		byID: map[string]*machine{}, byAddress: map[netip.Addr]*machine{},
+	}
+	for i := range size {
+		s.add(i+1, i < managers)
+	}
+	return s
 }
 
 func (s *swarm) add(number int, manages bool) {
@@ -256,7 +258,7 @@ func (m *machine) serve(conn net.Conn) {
 	case m.rawAnswer != "":
 		fmt.Fprint(conn, m.rawAnswer)
 	default:
-		fmt.Fprint(conn, answerWith(m.NodeFacts(context.Background())))
+		fmt.Fprint(conn, answerWith(m.NodeFacts(context.Background(), r.FormValue("quick") == "true")))
 	}
 }
 

@@ -1,10 +1,13 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
 // reportInterval is the pause between two reports of Watch.
@@ -17,11 +20,15 @@ func (d *Doctor) Watch(ctx context.Context, onReport func(Report)) {
 		var report Report
 		raft := raftFacts(d.cfg.Node.Members())
 		if raft != nil && (raft.Leader == "" || raft.Leader == d.cfg.Node.Local().NodeID) {
-			report = d.Examine(ctx)
+			report = d.examine(ctx, true)
 			report.IsLeader, report.HasNoLeader = raft.Leader != "", raft.Leader == ""
 		}
+		d.faults.Store(new(slices.Clone(report.Findings)))
 		if ctx.Err() == nil {
 			onReport(report)
 		}
 	}
 }
+
+// Faults returns the faults in the last report of Watch. The caller must not change them.
+func (d *Doctor) Faults() []finding.Finding { return *cmp.Or(d.faults.Load(), new([]finding.Finding)) }

@@ -36,13 +36,13 @@ func (d *Doctor) PlainEngines() []finding.Finding {
 		switch {
 		case extension.Stock(n):
 			engines = append(engines, n)
-		case extension.CapabilitiesOf(n.GetDescription()).Skep && (firstSkep.IsZero() || joined(n).Before(firstSkep)):
-			firstSkep = joined(n)
+		case extension.CapabilitiesOf(n.GetDescription()).Skep && (firstSkep.IsZero() || created(n).Before(firstSkep)):
+			firstSkep = created(n)
 		}
 	}
 	hasEngines := slices.ContainsFunc(engines, func(n *swarmv1.Node) bool { return !view.IsRefusedEngine(n) })
 	engines = slices.DeleteFunc(engines, func(n *swarmv1.Node) bool {
-		isInherited := firstSkep.IsZero() || !joined(n).After(firstSkep)
+		isInherited := firstSkep.IsZero() || !created(n).After(firstSkep)
 		return isInherited || skeplabel.ExpectsPlainEngine(n.GetSpec().GetAnnotations().GetLabels())
 	})
 	slices.SortFunc(engines, func(a, b *swarmv1.Node) int { return cmp.Compare(a.GetId(), b.GetId()) })
@@ -92,8 +92,6 @@ func strandedNetworks(view *store.View) []finding.Finding {
 	return all
 }
 
-func joined(n *swarmv1.Node) time.Time { return n.GetMeta().GetCreatedAt().AsTime() }
-
 func plainEngineFinding(view *store.View, n *swarmv1.Node) finding.Finding {
 	name := printable(cmp.Or(n.GetDescription().GetHostname(), n.GetId()))
 	switch {
@@ -134,9 +132,11 @@ func (d *Doctor) watchEngine(ctx context.Context) {
 	defer cancel()
 	if d.cfg.SwarmModeIsOff != nil && d.cfg.SwarmModeIsOff(ctx) {
 		d.lastEngine = &EngineFacts{}
+		d.engine.Store(&EngineStatus{})
 		return
 	}
 	status := d.cfg.Engine(ctx)
+	d.engine.Store(&status)
 	if status.Version == "" {
 		return
 	}

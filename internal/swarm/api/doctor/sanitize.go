@@ -41,10 +41,14 @@ func (f *NodeFacts) cleanTexts() {
 	}
 }
 
+// cleanFindings also gives a subject to each finding that has none: its cause, without the details after a colon.
 func cleanFindings(all []finding.Finding) {
 	for i := range all {
 		f := &all[i]
-		for _, text := range []*string{(*string)(&f.Check), &f.Node, &f.Peer, &f.Cause, &f.Remedy} {
+		if f.Subject == "" {
+			f.Subject, _, _ = strings.Cut(f.Cause, ": ")
+		}
+		for _, text := range []*string{(*string)(&f.Check), &f.Node, &f.Peer, &f.Subject, &f.Cause, &f.Remedy} {
 			*text = printable(*text)
 		}
 	}

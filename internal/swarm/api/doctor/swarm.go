@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,11 +19,9 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/users"
-	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
-	"github.com/skep/skep/internal/swarm/model/tasks"
+	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
 // The paths of the report, of a node's facts, and of the report on a node's networks. They are extensions of Docker's API.
@@ -39,14 +38,12 @@ const (
 	maxParallel = 256
 	// maxFacts limits the answer of a node, in bytes.
 	maxFacts = 256 << 10
-	// startTime is how long a task may take to start before its service counts as lacking it.
-	startTime = time.Minute
 	// signTime is how long the managers may take to sign a certificate. An external CA gets 10 seconds.
 	signTime = 15 * time.Second
 )
 
 // swarmFacts asks each node once, and reads the rest from the local store.
-func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store) Facts {
+func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Facts {
 	self, swarm := d.cfg.Node.Local().NodeID, &SwarmFacts{LastBackup: d.cfg.Node.LastBackup()}
 	nodes := slices.Collect(s.View().Nodes.All())
 	members := make([]Member, len(nodes))
@@ -60,7 +57,7 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store) Facts {
 		}
 		asking.Go(func() error {
 			m.Asked = time.Now()
-			m.Facts, m.Outcome = d.factsOf(ctx, n, m.ID == self)
+			m.Facts, m.Outcome = d.factsOf(ctx, n, m.ID == self, quick)
 			m.Received = time.Now()
 			return nil
 		})
@@ -70,12 +67,13 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store) Facts {
 		return cmp.Or(cmp.Compare(a.Hostname, b.Hostname), cmp.Compare(a.ID, b.ID))
 	})
 	view, now := s.View(), time.Now()
-	dataFaults, lacksData := volumeFaults(view, d.cfg.Volumes)
-	swarm.Services, swarm.RootExpires = servicesOf(view, now, lacksData), rootExpiry(view)
-	swarm.Unsigned, swarm.ExternalCAs, swarm.Overlaps = unsignedNodes(view, now), externalCAs(view), overlaps(view)
-	standbyFaults, standbyNotes := standbyFindings(view, now)
-	swarm.Notes = slices.Concat(standbyNotes, stackNotes(view, now), dataNotices(view), ambiguousNames(view), mistakenLabels(view))
-	swarm.Findings = slices.Concat(dataFaults, standbyFaults)
+	swarm.Consequences, swarm.Outages = map[string][]finding.Finding{}, map[string]bool{}
+	swarm.checkServices(view, now, swarm.checkVolumes(view, d.cfg.Volumes))
+	swarm.checkStandbys(view, now)
+	swarm.checkRoot(view, now)
+	swarm.Unsigned, swarm.ExternalCAs = unsignedNodes(view, now), externalCAs(view)
+	swarm.Findings = append(swarm.Findings, overlaps(view)...)
+	swarm.Notes = slices.Concat(swarm.Notes, stackNotes(view), dataNotices(view), ambiguousNames(view), mistakenLabels(view))
 	if d.cfg.SwarmFindings != nil {
 		swarm.Findings = append(swarm.Findings, d.cfg.SwarmFindings()...)
 	}
@@ -92,26 +90,28 @@ func memberOf(n *swarmv1.Node) Member {
 		Manager:        n.GetRole() == swarmv1.NodeRole_MANAGER,
 		Down:           n.GetStatus().GetState() == swarmv1.NodeStatus_DOWN,
 		Drained:        n.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN,
+		ShutsDown:      extension.ShutdownOf(n) != extension.NoShutdown,
+		Changed:        n.GetMeta().GetUpdatedAt().AsTime(),
 		DiskNearlyFull: extension.DiskOf(n.GetDescription()) != extension.DiskOK,
 		BehindNAT:      addressBehindNAT(n),
 		PortConflicts:  extension.PortConflictsOf(n.GetDescription()),
 	}
 }
 
-func (d *Doctor) factsOf(ctx context.Context, n *swarmv1.Node, isSelf bool) (*NodeFacts, Outcome) {
+func (d *Doctor) factsOf(ctx context.Context, n *swarmv1.Node, isSelf, quick bool) (*NodeFacts, Outcome) {
 	switch {
 	case isSelf:
-		return new(d.ownFacts(ctx)), Answered
+		return new(d.ownFacts(ctx, quick)), Answered
 	case extension.Stock(n):
 		return nil, Stock
 	case extension.CapabilitiesOf(n.GetDescription()).EngineAPI == "none":
 		return nil, Closed
 	}
-	return d.ask(ctx, n.GetId())
+	return d.ask(ctx, n.GetId(), quick)
 }
 
 // ask requests the facts of another node through its tunnel to this manager.
-func (d *Doctor) ask(ctx context.Context, nodeID string) (*NodeFacts, Outcome) {
+func (d *Doctor) ask(ctx context.Context, nodeID string, quick bool) (*NodeFacts, Outcome) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	conn, err := d.cfg.Node.DialEngine(ctx, nodeID)
@@ -120,7 +120,8 @@ func (d *Doctor) ask(ctx context.Context, nodeID string) (*NodeFacts, Outcome) {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node"+FactsPath, http.NoBody)
+	address := "http://node" + FactsPath + "?quick=" + strconv.FormatBool(quick) // earlier releases are always thorough
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
 	if err != nil || request.Write(conn) != nil {
 		return nil, Silent
 	}
@@ -146,50 +147,32 @@ func (d *Doctor) ask(ctx context.Context, nodeID string) (*NodeFacts, Outcome) {
 	return facts, Answered
 }
 
-// servicesOf omits the services that only wait because their owner lacks data. That data has its own finding.
-func servicesOf(v *store.View, now time.Time, lacksData map[string]bool) []Service {
-	starting := map[string]int{}
-	for t := range v.Tasks.Unordered() {
-		if isStarting(t, now) && v.Nodes.Get(t.GetNodeId()).GetStatus().GetState() != swarmv1.NodeStatus_DOWN {
-			starting[t.GetServiceId()]++
-		}
+// addFault adds a fault that is due to node n if that is away. n may be nil. isOutage means that a service has stopped.
+func (w *SwarmFacts) addFault(f finding.Finding, n *swarmv1.Node, isOutage bool) {
+	if !isAway(n) {
+		w.Findings = append(w.Findings, f)
+		return
 	}
-	byName := map[string]*swarmv1.Service{}
-	for s := range v.Services.All() {
-		byName[s.GetSpec().GetAnnotations().GetName()] = s
+	w.Consequences[n.GetId()] = append(w.Consequences[n.GetId()], f)
+	w.Outages[n.GetId()] = w.Outages[n.GetId()] || isOutage
+}
+
+// isAway reports whether a node, which may be nil, is down or shuts down.
+func isAway(n *swarmv1.Node) bool {
+	return n.GetStatus().GetState() == swarmv1.NodeStatus_DOWN || extension.ShutdownOf(n) != extension.NoShutdown
+}
+
+func (w *SwarmFacts) checkRoot(v *store.View, now time.Time) {
+	block, _ := pem.Decode(v.Cluster().GetRootCa().GetCaCert())
+	if block == nil {
+		return
 	}
-	var all []Service
-	for _, c := range manager.CountServices(v, now) {
-		s := byName[c.Name]
-		waiting := c.Pending["volume"] + c.Pending["waiting"]
-		if lacksData[ownerOf(s)] && waiting > 0 && c.Running+waiting >= c.Desired {
-			continue
-		}
-		all = append(all, Service{
-			Name: c.Name, Desired: c.Desired, Running: c.Running, Starting: starting[s.GetId()],
-			Pending: c.Pending, Failed: c.Failed, Job: tasks.IsJob(s), Held: skeplabel.IsHeld(s.GetSpec()),
-			Paused: swarmv1.UpdatePaused(s), OutOfRestarts: c.OutOfRestarts, Exited: c.Exited,
+	if root, err := x509.ParseCertificate(block.Bytes); err == nil && root.NotAfter.Sub(now) < rootNotice {
+		w.Findings = append(w.Findings, finding.Finding{
+			Check: finding.Certificate, Subject: "CA", Remedy: "Replace it with docker swarm ca --rotate.",
+			Cause: "The certificate of the swarm's CA is valid only until " + date(root.NotAfter) + ".",
 		})
 	}
-	slices.SortFunc(all, func(a, b Service) int { return cmp.Compare(a.Name, b.Name) })
-	return all
-}
-
-func isStarting(t *swarmv1.Task, now time.Time) bool {
-	isNew := now.Sub(t.GetMeta().GetCreatedAt().AsTime()) < startTime
-	return isNew && tasks.Wanted(t) && t.GetStatus().GetState() < swarmv1.TaskState_RUNNING &&
-		extension.PendingReason(t.GetStatus()).EndsByItself()
-}
-
-func rootExpiry(v *store.View) time.Time {
-	for c := range v.Clusters.All() {
-		if block, _ := pem.Decode(c.GetRootCa().GetCaCert()); block != nil {
-			if root, err := x509.ParseCertificate(block.Bytes); err == nil {
-				return root.NotAfter
-			}
-		}
-	}
-	return time.Time{}
 }
 
 func unsignedNodes(v *store.View, now time.Time) (names []string) {
@@ -203,15 +186,14 @@ func unsignedNodes(v *store.View, now time.Time) (names []string) {
 }
 
 func externalCAs(v *store.View) (urls []string) {
-	for c := range v.Clusters.All() {
-		for _, external := range c.GetSpec().GetCaConfig().GetExternalCas() {
-			urls = append(urls, printable(external.GetUrl()))
-		}
+	for _, external := range v.Cluster().GetSpec().GetCaConfig().GetExternalCas() {
+		urls = append(urls, printable(external.GetUrl()))
 	}
 	return urls
 }
 
-func overlaps(v *store.View) (all []Overlap) {
+// overlaps returns a fault for each deployed stack that shares names with a stack that is granted to a user.
+func overlaps(v *store.View) (all []finding.Finding) {
 	registry, err := users.Decode(v.Resources.ByName(users.ResourceName))
 	if err != nil {
 		return nil // no user is admitted then
@@ -220,7 +202,11 @@ func overlaps(v *store.View) (all []Overlap) {
 		for _, u := range registry.Users {
 			for _, granted := range u.Stacks {
 				if access.SharedName(stack, granted) != "" {
-					all = append(all, Overlap{Stack: printable(stack), Granted: granted, User: u.Name})
+					all = append(all, finding.Finding{
+						Check: finding.Access, Remedy: "Rename one of the stacks, and check skep volume ls for volumes that both use.",
+						Cause: "The stack " + stack + " overlaps the stack " + granted + " of the user " + u.Name +
+							": both can name the same volumes and other objects.",
+					})
 				}
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -30,10 +31,10 @@ func ownerOf(s *swarmv1.Service) string {
 	return "service " + s.GetSpec().GetAnnotations().GetName()
 }
 
-// volumeFaults returns a finding for the data that the next task of a service would wait for until a user acts, and
-// for each service that runs with another copy than the current one. lacksData has the owners of the former.
-func volumeFaults(v *store.View, settings localvolume.Settings) (faults []finding.Finding, lacksData map[string]bool) {
-	users, lost, lacksData := volumes.Users(v), map[trouble][]*localvolume.Record{}, map[string]bool{}
+// checkVolumes adds a fault for the data that the next task of a service would wait for until a user acts, and for each
+// service that runs with another copy than the current one. It returns the owners of the former, with its node or nil.
+func (w *SwarmFacts) checkVolumes(v *store.View, settings localvolume.Settings) map[string]*swarmv1.Node {
+	users, lost, lostHomes := volumes.Users(v), map[trouble][]*localvolume.Record{}, map[string]*swarmv1.Node{}
 	for _, name := range slices.Sorted(maps.Keys(users)) {
 		r := volumes.Get(v, name)
 		if r == nil || r.NeverHadHome() || r.Move != nil {
@@ -47,13 +48,13 @@ func volumeFaults(v *store.View, settings localvolume.Settings) (faults []findin
 		}
 		if problem := homeProblem(v, r); problem != "" {
 			t := trouble{ownerOf(bound[0].Service), problem}
-			lost[t], lacksData[t.owner] = append(lost[t], r), true
+			lost[t] = append(lost[t], r)
 			continue
 		}
 		for _, apart := range volumes.Apart(v, settings, r, bound) {
 			if apart.Volume > name { // each pair once
-				faults = append(faults, finding.Finding{
-					Check: finding.Volume,
+				w.Findings = append(w.Findings, finding.Finding{
+					Check: finding.Volume, Subject: "volumes " + name + " and " + apart.Volume + " of " + apart.Service,
 					Cause: fmt.Sprintf("Service %s cannot start: its volume %s is on %s, and %s is on %s.",
 						apart.Service, name, r.Node, apart.Volume, apart.Node),
 					Remedy: "Bring its volumes to one node with skep volume move.",
@@ -62,7 +63,7 @@ func volumeFaults(v *store.View, settings localvolume.Settings) (faults []findin
 		}
 		for _, u := range bound {
 			if n := nodeAwayFromHome(v, r, u); n != nil {
-				faults = append(faults, finding.Finding{
+				w.Findings = append(w.Findings, finding.Finding{
 					Check: finding.Volume,
 					Cause: fmt.Sprintf("Service %s runs on %s, but the current data of its volume %s is on %s.",
 						u.Name(), localvolume.NodeOf(n), name, r.Node),
@@ -72,20 +73,21 @@ func volumeFaults(v *store.View, settings localvolume.Settings) (faults []findin
 			}
 		}
 	}
-	for t, records := range lost {
-		faults = append(faults, finding.Finding{
+	byText := func(a, b trouble) int { return cmp.Compare(a.owner+a.problem, b.owner+b.problem) }
+	for _, t := range slices.SortedFunc(maps.Keys(lost), byText) {
+		records := lost[t]
+		lostHomes[t.owner] = v.Nodes.Get(volumes.Successor(v, records[0].Node.ID))
+		w.addFault(finding.Finding{
 			Check: finding.Volume, Node: records[0].Node.Hostname, Remedy: volumes.WaysOut(v, nil, records...).Sentence() + ".",
 			Cause: fmt.Sprintf("Data of %s %s: %s.", t.owner, t.problem, words.List(volumes.NamesOf(records))),
-		})
+		}, lostHomes[t.owner], false)
 	}
-	slices.SortFunc(faults, func(a, b finding.Finding) int { return cmp.Compare(a.Cause, b.Cause) })
-	return faults, lacksData
+	return lostHomes
 }
 
-// stackNotes returns advice for the stacks that need several machines, or have a standby of only a part of their data.
-// These are no faults, because such a stack works.
-func stackNotes(v *store.View, now time.Time) (notes []finding.Finding) {
-	users, standbys := volumes.Users(v), volumes.StandbyStatus(v, now)
+// stackNotes returns advice for the stacks that need several machines. That is no fault, because such a stack works.
+func stackNotes(v *store.View) (notes []finding.Finding) {
+	users := volumes.Users(v)
 	for _, stack := range stacksOf(v) {
 		h := volumes.HomesOf(v, users, stack)
 		if len(h.Homes) > 1 {
@@ -96,21 +98,14 @@ func stackNotes(v *store.View, now time.Time) (notes []finding.Finding) {
 					cmp.Or(h.Move.String(), "move the data to one node. None can take it now, and skep volume move says why") + ".",
 			})
 		}
-		uncopied := slices.DeleteFunc(volumes.NamesOf(h.Records), func(name string) bool { return standbys[name] != nil })
-		if len(uncopied) > 0 && len(uncopied) < len(h.Records) {
-			notes = append(notes, finding.Finding{
-				Check: finding.Volume, Cause: fmt.Sprintf("Stack %s has a standby, but no copy of %s.", stack, words.List(uncopied)),
-				Remedy: "To protect all its data, deploy it with x-skep: {standby: 1m}.",
-			})
-		}
 	}
 	cleanFindings(notes)
 	return notes
 }
 
-// standbyFindings returns a fault for each owner with a stale standby, or with the label but no data for one.
+// checkStandbys adds a fault for each owner with a stale standby, or with the label but no data for one.
 // Other problems of standbys are notes. The standby of lost data is not renewed, and the finding of that data offers it.
-func standbyFindings(v *store.View, now time.Time) (faults, notes []finding.Finding) {
+func (w *SwarmFacts) checkStandbys(v *store.View, now time.Time) {
 	all, users, protected := volumes.StandbyStatus(v, now), volumes.Users(v), map[string]bool{}
 	hasFault, hasNote := map[string]bool{}, map[string]bool{} // by owner
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -121,17 +116,18 @@ func standbyFindings(v *store.View, now time.Time) (faults, notes []finding.Find
 		}
 		f := finding.Finding{
 			Check: finding.Volume, Cause: printable("Data of " + owner + ": " + all[name].Warning() + "."),
-			Remedy: "Mend the cause; skep tries again by itself. See skep volume ls.",
+			Remedy: "Mend the cause; skep tries again by itself. See skep volume ls.", Subject: "standby of " + owner,
 		}
 		switch {
 		case hasFault[owner], homeProblem(v, volumes.Get(v, name)) != "":
 		case all[name].Stale:
-			faults, hasFault[owner] = append(faults, f), true
+			hasFault[owner] = true
+			w.addFault(f, v.Nodes.Get(cmp.Or(all[name].Node, &volumestatus.Node{}).ID), false)
 		case all[name].Problem != "" && !hasNote[owner]:
-			notes, hasNote[owner] = append(notes, f), true
+			w.Notes, hasNote[owner] = append(w.Notes, f), true
 		}
 		if s := all[name]; len(s.Volumes) > 0 && s.Volumes[0] == name { // once for each standby
-			faults = append(faults, roundFindings(owner, s, now)...)
+			w.Findings = append(w.Findings, roundFindings(owner, s, now)...)
 		}
 	}
 	for s := range v.Services.All() {
@@ -139,13 +135,36 @@ func standbyFindings(v *store.View, now time.Time) (faults, notes []finding.Find
 		isUnprotected := skeplabel.StandbyOf(service) > 0 && !protected[ownerOf(s)]
 		if isUnprotected && slices.ContainsFunc(slices.Collect(v.Tasks.ByService(s.GetId())), isRunning) {
 			protected[ownerOf(s)] = true // one finding is enough
-			faults = append(faults, finding.Finding{
+			w.Findings = append(w.Findings, finding.Finding{
 				Check: finding.Volume, Cause: "The " + ownerOf(s) + " has no standby: it writes to no data with a home.",
 				Remedy: "Give it a named local volume, or remove its label " + skeplabel.Standby + ".",
 			})
 		}
 	}
-	return faults, notes
+	w.adviseCopies(v, users, all)
+}
+
+// adviseCopies adds a note for each owner that writes to data without a standby.
+func (w *SwarmFacts) adviseCopies(v *store.View, users map[string][]*volumes.User, standbys map[string]*volumestatus.Standby) {
+	uncopied := map[string][]string{} // by owner
+	for r := range volumes.All(v) {
+		writer := slices.IndexFunc(users[r.Name], func(u *volumes.User) bool { return u.Mount.Bound && u.Mount.Writes })
+		if writer >= 0 && r.State == localvolume.Placed && standbys[r.Name] == nil {
+			owner := ownerOf(users[r.Name][writer].Service)
+			uncopied[owner] = append(uncopied[owner], r.Name)
+		}
+	}
+	for _, owner := range slices.Sorted(maps.Keys(uncopied)) {
+		line := "deploy it with x-skep: {standby: 1m}"
+		if name, isService := strings.CutPrefix(owner, "service "); isService {
+			line = "run docker service update --label-add " + skeplabel.Standby + "=1m " + name
+		}
+		slices.Sort(uncopied[owner])
+		w.Notes = append(w.Notes, finding.Finding{
+			Check: finding.Volume, Remedy: "To keep one on a second node, " + line + ".",
+			Cause: printable("The " + owner + " has no copy of " + words.List(uncopied[owner]) + "."),
+		})
+	}
 }
 
 // roundFindings returns the faults that the last complete round of a standby has shown.
@@ -157,13 +176,13 @@ func roundFindings(owner string, s *volumestatus.Standby, now time.Time) (faults
 			cause, remedy = ", because "+s.NoSnapshot, "Change its file system; "+volumestatus.FreezeRemedy+"."
 		}
 		faults = append(faults, finding.Finding{
-			Check: finding.Volume, Remedy: remedy,
+			Check: finding.Volume, Remedy: remedy, Subject: "freeze of " + owner,
 			Cause: printable(fmt.Sprintf("The standby of %s has frozen its writers for %.1fs%s.", owner, s.Frozen.Seconds(), cause)),
 		})
 	}
 	if now.Sub(s.Repaired) < recent {
 		faults = append(faults, finding.Finding{
-			Check: finding.Volume,
+			Check: finding.Volume, Subject: "damaged standby of " + owner, Since: s.Repaired,
 			Cause: printable(fmt.Sprintf("The standby of %s on %s had missing or damaged files at %s UTC. skep has repaired them.",
 				owner, s.Node, s.Repaired.UTC().Format(time.DateTime))),
 			Remedy: "Check that node's disk, and that nothing deletes files in skep-standby. This finding ends after a day.",

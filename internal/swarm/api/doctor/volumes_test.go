@@ -131,8 +131,8 @@ func withShop(copied int, homes ...string) func(*swarm) {
 func TestExamine_reportsTheDataOfAStackOnce(t *testing.T) {
 	const problem = "volume: stack shop: the standby on n3 has a problem" // these nodes cannot copy
 	runScenarios(t, []scenario{
-		{name: "one home", cause: withShop(0, "id4", "id4")},
-		{name: "two homes", cause: withShop(0, "id4", "id5"), notes: []string{"volume: shop needs 2 machines"}},
+		{name: "one home", cause: withShop(0, "id4", "id4"), notes: []string{"volume: shop has no copy of v0 and v1"}},
+		{name: "two homes", cause: withShop(0, "id4", "id5"), notes: []string{"volume: no copy", "volume: shop needs 2 machines"}},
 		{name: "lost home", cause: withShop(2, "id9", "id9"), faults: []string{"volume: removed from the swarm: v0 and v1"}},
 		{name: "standby", cause: withShop(2, "id4", "id4"), notes: []string{problem}},
 		{name: "partly protected", cause: withShop(1, "id4", "id4"), notes: []string{problem, "volume: no copy of v1"}},

@@ -19,7 +19,8 @@ import (
 // Doctor examines a node and its networks.
 type Doctor struct {
 	// Report returns the report of `skep doctor`, and Facts this node's part of it, to be encoded as JSON.
-	Report, Facts func(context.Context) any
+	// Only Facts heeds quick, with which it sends no probes.
+	Report, Facts func(ctx context.Context, quick bool) any
 	// Examine returns a report to be encoded as JSON. If mend is set, it also applies
 	// faulty settings to the kernel again. Nil if this node has no overlay networks.
 	Examine func(ctx context.Context, mend bool) any
@@ -88,12 +89,12 @@ func (p *Proxy) doctor(w http.ResponseWriter, r *http.Request) error {
 }
 
 // serveExamination returns a handler that responds with the result of examine, which may be nil.
-func serveExamination(examine func(context.Context) any) answerer {
+func serveExamination(examine func(context.Context, bool) any) answerer {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if examine == nil {
 			return errdefs.ErrNotFound.WithMessage("this node cannot be examined")
 		}
-		return dockerapi.WriteJSON(w, http.StatusOK, examine(r.Context()))
+		return dockerapi.WriteJSON(w, http.StatusOK, examine(r.Context(), dockerapi.Bool(r, "quick")))
 	}
 }
 

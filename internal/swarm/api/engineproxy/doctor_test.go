@@ -17,8 +17,8 @@ import (
 
 func TestDoctor_givesUsersTheReportAndManagersOnlyTheFacts(t *testing.T) {
 	n := newManagedNode(t, engineproxy.Config{Doctor: engineproxy.Doctor{
-		Report: func(context.Context) any { return "examined" },
-		Facts:  func(context.Context) any { return "examined" },
+		Report: func(context.Context, bool) any { return "examined" },
+		Facts:  func(context.Context, bool) any { return "examined" },
 	}})
 	for caller, c := range map[string]struct {
 		handler http.Handler

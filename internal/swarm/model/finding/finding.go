@@ -3,6 +3,7 @@
 package finding
 
 import (
+	"cmp"
 	"log/slog"
 	"maps"
 	"slices"
@@ -39,6 +40,29 @@ func (f Finding) Key() string {
 	return strings.Join([]string{string(f.Check), f.Node, f.Peer, f.Subject}, "/")
 }
 
+// KeepStarts sets Since in the current findings. One that goes on keeps its start, since the record of that may be
+// pruned meanwhile. A new one without a start begins now.
+func KeepStarts(current, previous []Finding, now time.Time) {
+	starts := make(map[string]time.Time, len(previous))
+	for _, f := range previous {
+		starts[f.Key()] = f.Since
+	}
+	for i, f := range current {
+		current[i].Since = cmp.Or(starts[f.Key()], f.Since, now)
+	}
+}
+
+// Recent is how long a crash or a kill counts against a service.
+const Recent = 10 * time.Minute
+
+// OfService returns the Subject of the findings about a service.
+func OfService(name string) string { return "service " + name }
+
+// MemoryRemedy returns the remedy for a service that has run out of memory.
+func MemoryRemedy(service string) string {
+	return "Raise its limit in the Compose file, or with docker service update --limit-memory SIZE " + service + "."
+}
+
 // Check is the kind of a finding. Programs and metrics may rely on these values.
 type Check string
 
@@ -63,7 +87,7 @@ const (
 	Port        Check = "port"        // a published port does not lead to its service
 	Quorum      Check = "quorum"      // there is no leader, or a manager is missing
 	RaftLog     Check = "raft-log"    // a manager's log is damaged, or lacks entries
-	Replicas    Check = "replicas"    // a service lacks replicas
+	Replicas    Check = "replicas"    // a service lacks replicas or keeps failing, or its update or its run has failed
 	Version     Check = "version"     // versions differ
 	Volume      Check = "volume"      // a service lacks its current data, or may lose data
 )

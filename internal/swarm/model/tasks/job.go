@@ -30,12 +30,12 @@ func Interrupted(s *swarmv1.Service, t *swarmv1.Task) bool {
 // JobFailed reports whether the current run of a job cannot complete: a task has failed or was interrupted,
 // and the restart policy allows no other attempt. all has the tasks of the job.
 func JobFailed(job *swarmv1.Service, all iter.Seq[*swarmv1.Task]) bool {
-	failed := make(map[place]bool)
+	failed := make(map[Place]bool)
 	for t := range all {
 		if !InRun(job, t) {
 			continue
 		}
-		at := placeOf(job, t)
+		at := PlaceOf(job, t)
 		switch complete := t.GetStatus().GetState() == swarmv1.TaskState_COMPLETE; {
 		case complete, Active(t):
 			failed[at] = false

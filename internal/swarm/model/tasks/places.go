@@ -6,17 +6,18 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
-// place is where a service has one task at a time: a slot, or a node of a global service.
-type place struct {
+// Place is where a service has one task at a time: a slot, or a node of a global service.
+type Place struct {
 	slot uint64
 	node string
 }
 
-func placeOf(s *swarmv1.Service, t *swarmv1.Task) place {
+// PlaceOf returns the place of a task of service s.
+func PlaceOf(s *swarmv1.Service, t *swarmv1.Task) Place {
 	if IsGlobal(s) {
-		return place{slot: t.GetSlot(), node: t.GetNodeId()}
+		return Place{slot: t.GetSlot(), node: t.GetNodeId()}
 	}
-	return place{slot: t.GetSlot()}
+	return Place{slot: t.GetSlot()}
 }
 
 // Active reports whether a task runs or is about to.
@@ -32,12 +33,12 @@ func Counts(s *swarmv1.Service, t *swarmv1.Task) bool {
 // order. It omits nodes that a global service no longer needs. The result of a job counts on any node. all has the
 // tasks of the service.
 func NotReplaced(s *swarmv1.Service, all iter.Seq[*swarmv1.Task], node func(id string) *swarmv1.Node) []*swarmv1.Task {
-	last := map[place]*swarmv1.Task{}
+	last := map[Place]*swarmv1.Task{}
 	for t := range all {
 		if !Counts(s, t) {
 			continue
 		}
-		at := placeOf(s, t)
+		at := PlaceOf(s, t)
 		if old := last[at]; old == nil || supersedes(t, old) {
 			last[at] = t
 		}

@@ -107,6 +107,7 @@ type Executor struct {
 	snapshots     snapshots
 	containerIDs  sync.Map // by task ID, until the container is gone
 	ended         sync.Map // has the IDs of the containers of tasks that have ended
+	memoryKills   sync.Map // has the last oom event of each container, by its ID
 	mayStayDown   sync.Map // has the IDs of running tasks with another restart condition than any
 	checked       preflight.Cache
 	engineRun     atomic.Pointer[engineRun] // nil while no stream of events is open

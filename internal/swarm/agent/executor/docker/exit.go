@@ -4,23 +4,27 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
 
 	"github.com/skep/skep/internal/swarm/agent/executor"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
 // exitResult returns how a container has ended, or an error of the kind unavailable if that is not known yet. stopped
 // means that it was stopped because it was unhealthy.
-func (e *Executor) exitResult(ctx context.Context, s *container.State, stopped bool) error {
+func (e *Executor) exitResult(ctx context.Context, id string, s *container.State, stopped bool) error {
 	cause := s.Error
 	switch {
 	case stopped:
 		cause = unhealthy
-	case s.ExitCode != 0 && s.OOMKilled:
+	case s.ExitCode != 0 && s.OOMKilled && e.endedByKill(id, s):
 		cause = "out of memory"
 	case s.ExitCode == 0 || cause == "":
 		var err error
@@ -35,6 +39,34 @@ func (e *Executor) exitResult(ctx context.Context, s *container.State, stopped b
 		return errors.New(cause)
 	}
 	return nil
+}
+
+// endedByKill reports whether a kill at the memory limit explains the end of a container. The engine's flag does not
+// tell: it stays set if the container has survived the kill of a child.
+func (e *Executor) endedByKill(id string, s *container.State) bool {
+	const killed, aftermath = 137, 10 * time.Second
+	finished, _ := time.Parse(time.RFC3339Nano, s.FinishedAt) // zero if it is not known
+	kill, known := e.memoryKills.Load(id)
+	return s.ExitCode == killed || known && finished.Sub(time.Unix(kill.(events.Message).Time, 0)) < aftermath
+}
+
+// MemoryKills returns a finding for each service with a task that has recently lost a process at its memory limit, and
+// runs on. The managers learn of other kills from the ends of tasks.
+func (e *Executor) MemoryKills() (found []finding.Finding) {
+	for id, value := range e.memoryKills.Range {
+		kill := value.(events.Message)
+		service := kill.Actor.Attributes[containerspec.LabelServiceName]
+		f := finding.Finding{
+			Check: finding.Replicas, Subject: finding.OfService(service), Remedy: finding.MemoryRemedy(service),
+			Cause: "A process of service " + service + " was killed because it ran out of memory. Its task runs on.",
+		}
+		_, hasEnded := e.ended.Load(id)
+		isCurrent := !hasEnded && time.Since(time.Unix(kill.Time, 0)) < finding.Recent
+		if service != "" && isCurrent && !slices.Contains(found, f) {
+			found = append(found, f)
+		}
+	}
+	return found
 }
 
 // engineCause returns a message if a container has ended before the engine's last start, or else "". An engine that

@@ -103,7 +103,7 @@ func (e *Executor) awaitPorts(ctx context.Context, t *swarmv1.Task, s portProbe)
 		}
 		if !c.State.Running {
 			e.ended.Store(c.ID, true)
-			return extension.Started, cmp.Or(e.exitResult(ctx, c.State, false), executor.ErrFinished)
+			return extension.Started, cmp.Or(e.exitResult(ctx, c.ID, c.State, false), executor.ErrFinished)
 		}
 		if readiness == extension.Awaited && extension.NotesOf(t).MustGetReady {
 			return extension.Started, extension.NoConnectionsError(answerTime(t))

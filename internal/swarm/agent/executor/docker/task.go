@@ -226,7 +226,7 @@ func (e *Executor) awaitState(
 			return errdefs.ErrNotFound.WithMessage("No such container: " + swarmv1.TaskName(t))
 		case !c.State.Running:
 			e.ended.Store(c.ID, true)
-			result := e.exitResult(ctx, c.State, stopped)
+			result := e.exitResult(ctx, c.ID, c.State, stopped)
 			if !errdefs.IsUnavailable(result) {
 				return result
 			}

@@ -119,7 +119,7 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 		Since: fmt.Sprint(time.Now().Add(-overlap).Unix()),
 		Filters: client.Filters{}.Add("type", string(events.ContainerEventType), string(events.NetworkEventType)).
 			Add("event", string(events.ActionStart), string(events.ActionDie), string(events.ActionHealthStatus),
-				string(events.ActionDestroy), string(events.ActionRename),
+				string(events.ActionDestroy), string(events.ActionRename), string(events.ActionOOM),
 				// These can also change the address at which published ports reach a container.
 				string(events.ActionConnect), string(events.ActionDisconnect)),
 	})
@@ -148,10 +148,13 @@ func (e *Executor) streamEvents(ctx context.Context) (opened bool, err error) {
 				e.watch.notify(event.Actor.ID)
 			case events.ActionStart:
 				e.killIfEnded(ctx, event.Actor.ID)
+			case events.ActionOOM:
+				e.memoryKills.Store(event.Actor.ID, event)
 			case events.ActionDie:
 				faultlog.Ended(e.log, event.Actor.ID)
 			case events.ActionDestroy:
 				e.ended.Delete(event.Actor.ID)
+				e.memoryKills.Delete(event.Actor.ID)
 			}
 		case <-ticker.C:
 			names = e.checkAll(ctx, names)

@@ -1,0 +1,50 @@
+package docker_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
+)
+
+func TestExecutor_reportsTheKillOfAChildAndBlamesNoLaterExitOnIt(t *testing.T) {
+	for _, c := range []struct {
+		after       time.Duration
+		code, kills int
+		want        string
+	}{
+		{time.Second, 3, 1, "task: non-zero exit (3): out of memory"},
+		{35 * time.Second, 3, 1, "task: non-zero exit (3)"},
+		{time.Hour, 137, 0, "task: non-zero exit (137): out of memory"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			engine := newFake(t, "app@"+digest)
+			e := run(t, engine)
+			app := task("t1", &swarmv1.ContainerSpec{Image: "app@" + digest})
+			if err := e.Prepare(t.Context(), app, nil); err != nil {
+				t.Fatal(err)
+			}
+			engine.SetState("web.3.t1", container.State{Status: container.StateRunning, Running: true})
+			status, _, err := e.Status(t.Context(), app)
+			if err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			engine.Emit("container", "oom", status.GetContainerId(), map[string]string{containerspec.LabelServiceName: "web"})
+			time.Sleep(c.after)
+			if found := e.MemoryKills(); len(found) != c.kills {
+				t.Errorf("after %s, the findings are %+v", c.after, found)
+			}
+			engine.SetState("web.3.t1", container.State{
+				Status: container.StateExited, ExitCode: c.code, OOMKilled: true, FinishedAt: time.Now().Format(time.RFC3339Nano),
+			})
+			if err := e.Wait(t.Context(), app); err == nil || err.Error() != c.want || len(e.MemoryKills()) > 0 {
+				t.Errorf("Wait = %v, want %s; findings: %+v", err, c.want, e.MemoryKills())
+			}
+		})
+	}
+}
