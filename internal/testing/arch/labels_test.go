@@ -12,7 +12,7 @@ import (
 var notLabels = []string{
 	"skep.answered", "skep.moves", "skep.restarts", "skep.update", "skep.vain",
 	"skep.patience", "skep.room", "skep.stopped", "skep.succeeds", "skep.unstarted", "skep.deferred",
-	"skep.address", "skep.carrier", "skep.subnet", "skep.vni",
+	"skep.address", "skep.carrier", "skep.subnet", "skep.vni", "skep.lease", "skep.failed-over",
 	"skep.sock", "skep.directory", "skep.homes", "skep.left", "skep.away", "skep.drained", "skep.anonymous", "skep.content",
 	"skep.new-paths",
 	"skep.backup", "skep.container", "skep.deploy", "skep.deploy-ticket", "skep.users", "skep.volume", "skep.volumes", "skep.writer",
