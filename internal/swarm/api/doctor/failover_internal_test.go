@@ -1,0 +1,39 @@
+package doctor
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+func TestFailover_isNewsForADayAndItsOldCopyAFaultUntilItIsGone(t *testing.T) {
+	copied := time.Date(2027, 1, 1, 3, 10, 0, 0, time.UTC)
+	f := localvolume.Failover{
+		ID: "f", Owner: "stack shop", From: localvolume.Node{ID: "n1"}, To: localvolume.Node{ID: "n2"}, IsAutomatic: true,
+		DataTime: copied, LastContact: copied.Add(40 * time.Second), At: copied.Add(95 * time.Second),
+		Copies: map[string]string{"db": "db", "/srv/up": "/srv/up", "unseen": ""},
+	}
+	s := storetest.New(t)
+	err := s.Update(t.Context(), func(tx *store.Tx) error {
+		return cmp.Or(tx.Create(&swarmv1.Node{Id: "n1"}), volumes.PutJSON(tx, localvolume.FailoverKind, f.ID, f))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, notes := failoverFindings(s.View(), f.At)
+	if len(notes) != 1 || !notes[0].IsEvent || !strings.Contains(notes[0].Cause, "written from 2027-01-01 03:10:00 UTC until") {
+		t.Errorf("the notes are %+v", notes)
+	}
+	const remedy = "--node n1 -o older.tar /srv/up db. Then run docker volume rm n1/db, and delete or move /srv/up on n1."
+	faults, notes := failoverFindings(s.View(), f.At.Add(25*time.Hour))
+	if len(notes) > 0 || len(faults) != 1 || !strings.HasSuffix(faults[0].Remedy, remedy) {
+		t.Errorf("a day later, the faults are %+v, and the notes %+v", faults, notes)
+	}
+}
