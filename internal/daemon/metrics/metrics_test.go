@@ -193,6 +193,7 @@ func TestMetrics_matchTheDocumentation(t *testing.T) {
 	m.WatchDisk(func() metrics.Disk { return metrics.Disk{Measured: true} })
 	m.WatchHealth(func() metrics.Health {
 		return metrics.Health{
+			Faults:   map[metrics.Fault]time.Time{{}: time.Now()},
 			Findings: map[string]int{"disk": 1}, Paths: map[metrics.Path]bool{{}: true}, LastBackup: time.Unix(1, 0),
 		}
 	})

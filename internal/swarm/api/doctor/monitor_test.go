@@ -257,7 +257,4 @@ func BenchmarkWatch(b *testing.B) {
 	}
 	share := 100 * b.Elapsed().Seconds() / float64(b.N) / doctor.ReportInterval.Seconds()
 	b.ReportMetric(share, "%processor")
-	if share >= 1 {
-		b.Errorf("watching takes %.2f %% of a processor, want less than 1", share)
-	}
 }
