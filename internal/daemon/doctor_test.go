@@ -15,6 +15,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/lib/faultlog"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker"
 	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
@@ -49,7 +50,7 @@ func TestNodeDaemon_showsProblemsAsWarningsAndMetrics(t *testing.T) {
 		cfg := DaemonConfig{Node: node.Config{Dir: t.TempDir(), Findings: &finding.Set{}}}
 		tunnel := &tunnelToN2{store: storetest.New(t)}
 		engine := func(context.Context) doctor.EngineStatus { return doctor.EngineStatus{} }
-		d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), journal: new(faultlog.Journal),
+		d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), journal: new(faultlog.Journal), executor: new(docker.Executor),
 			doctor: doctor.New(doctor.Config{Node: tunnel, Tunnels: tunnel, Engine: engine})}
 		registry := metrics.New("1.0", nil)
 		registry.WatchHealth(d.healthMetrics)
