@@ -32,6 +32,8 @@ import (
 	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/api/drainapi"
 	"github.com/skep/skep/internal/swarm/api/engineproxy"
+	"github.com/skep/skep/internal/swarm/api/notify"
+	"github.com/skep/skep/internal/swarm/api/notify/receiver"
 	"github.com/skep/skep/internal/swarm/api/readsocket"
 	"github.com/skep/skep/internal/swarm/api/runapi"
 	"github.com/skep/skep/internal/swarm/api/swarmengine"
@@ -384,6 +386,8 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	running.Go(func() { d.leases.Run(serving) })
 	running.Go(func() { d.serveManagers(serving, d.ownManager, d.handler.OwnManagerHandler(d.cfg.EngineAPI)) })
 	running.Go(func() { d.doctor.Run(serving) })
+	notifier := &notify.Notifier{Store: d.node.Store, Control: d.node.Control, Send: receiver.Send}
+	running.Go(func() { notifier.Run(serving, d.doctor.Watch) })
 	running.Go(func() { memtrim.Run(serving) })
 	if d.cfg.PaceGC {
 		running.Go(func() { gcpace.Run(serving) })

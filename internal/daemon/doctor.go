@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/swarm/agent/engineinfo"
 	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/api/notify"
 	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
@@ -26,7 +27,7 @@ func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer) *doctor.Doctor {
 		Dial:   new(net.Dialer).DialContext,
 		Engine: func(ctx context.Context) doctor.EngineStatus { return doctor.EngineStatus(describer.Examine(ctx)) },
 
-		SwarmModeIsOff: describer.SwarmModeIsOff, Notes: d.loggedErrors, SwarmFindings: d.engines.Findings,
+		SwarmModeIsOff: describer.SwarmModeIsOff, Notes: d.loggedErrors, SwarmFindings: d.swarmFindings,
 	}
 	if d.dataPlane != nil {
 		cfg.Tunnels = d.dataPlane
@@ -66,6 +67,14 @@ func (d *nodeDaemon) findings() []finding.Finding {
 		})
 	}
 	return all
+}
+
+// swarmFindings returns the problems that a manager sees in containers and in receivers of notifications.
+func (d *nodeDaemon) swarmFindings() []finding.Finding {
+	if replica := d.node.Store(); replica != nil {
+		return append(notify.Findings(replica.View()), d.engines.Findings()...)
+	}
+	return nil
 }
 
 // loggedErrors returns the recent errors of which the node cannot tell whether they still matter.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/skep/skep/internal/multiengine/info"
 	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/api/notify/receiver"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/manager/drain"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -109,4 +111,24 @@ func (c *Client) Listen(ctx context.Context, r swarmapi.ListenRequest) error {
 // Reconnect has the manager pass the managers' addresses to the nodes at addrs.
 func (c *Client) Reconnect(ctx context.Context, addrs []string) (swarmapi.Reconnected, error) {
 	return call[swarmapi.Reconnected](ctx, c, post("/swarm/reconnect", url.Values{"addr": addrs}, nil))
+}
+
+// Receivers returns the receivers of notifications, without their URLs.
+func (c *Client) Receivers(ctx context.Context) ([]receiver.Queue, error) {
+	return call[[]receiver.Queue](ctx, c, get(receiver.Path, nil))
+}
+
+// AddReceiver stores a receiver if it accepts a test message.
+func (c *Client) AddReceiver(ctx context.Context, r receiver.Receiver) (name string, err error) {
+	return call[string](ctx, c, post(receiver.Path, nil, r))
+}
+
+// TestReceiver sends a test message to a receiver.
+func (c *Client) TestReceiver(ctx context.Context, name string) error {
+	return c.do(ctx, post(receiver.Path+"/"+name+"/test", nil, nil))
+}
+
+// RemoveReceiver removes a receiver, and the messages that wait for it.
+func (c *Client) RemoveReceiver(ctx context.Context, name string) error {
+	return c.do(ctx, request{method: http.MethodDelete, path: receiver.Path + "/" + name})
 }

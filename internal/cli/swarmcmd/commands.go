@@ -7,6 +7,6 @@ import "github.com/spf13/cobra"
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
 		newSocketCommand(), newDaemonCommand(), newTakeoverCommand(), newUICommand(),
-		newImageCommand(), newVolumeCommand(), newUserCommand(), newDrainCommand(),
+		newImageCommand(), newVolumeCommand(), newUserCommand(), newDrainCommand(), newNotifyCommand(),
 	}
 }

@@ -158,6 +158,16 @@ func (n *Node) Store() *store.Store {
 	return nil
 }
 
+// CurrentView is like [Node.CatchUp], and returns the state of the swarm then.
+func (n *Node) CurrentView(ctx context.Context) (*store.View, error) {
+	it, err := n.servingManager()
+	if err != nil {
+		return nil, err
+	}
+	err = it.CatchUp(ctx)
+	return it.Store().View(), err
+}
+
 // Members returns the managers by their node IDs, as this node's manager sees them, or nil without a manager.
 func (n *Node) Members() map[string]*swarmv1.ManagerStatus {
 	if it := n.runningManager(); it != nil {

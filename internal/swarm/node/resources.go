@@ -19,11 +19,8 @@ func (n *Node) Resource(name string) (*swarmv1.Resource, error) {
 // CatchUp blocks until the store of this node's manager has all changes that were committed before the call. It fails
 // without a majority of the managers.
 func (n *Node) CatchUp(ctx context.Context) error {
-	it, err := n.servingManager()
-	if err != nil {
-		return err
-	}
-	return it.CatchUp(ctx)
+	_, err := n.CurrentView(ctx)
+	return err
 }
 
 // servingManager is like runningManager, but says why there is none.

@@ -15,7 +15,7 @@ var notLabels = []string{
 	"skep.address", "skep.carrier", "skep.subnet", "skep.vni", "skep.lease", "skep.failed-over",
 	"skep.sock", "skep.directory", "skep.homes", "skep.left", "skep.away", "skep.drained", "skep.anonymous", "skep.content",
 	"skep.new-paths",
-	"skep.backup", "skep.container", "skep.deploy", "skep.deploy-ticket", "skep.users", "skep.volume", "skep.volumes", "skep.writer",
+	"skep.backup", "skep.container", "skep.deploy", "skep.deploy-ticket", "skep.users", "skep.notify", "skep.private.", "skep.volume", "skep.volumes", "skep.writer",
 }
 
 func TestLabels_areAllInTheTable(t *testing.T) {

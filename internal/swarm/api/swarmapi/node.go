@@ -5,6 +5,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/node"
 )
@@ -46,6 +47,8 @@ type Node interface {
 	HasNetwork(name string) bool
 	// Secret returns a secret with its data from this node's own store, or nil.
 	Secret(id string) *swarmv1.Secret
+	// CurrentView returns all that the leader has committed, with the data of secrets.
+	CurrentView(context.Context) (*store.View, error)
 	// PortConflicts returns the conflicts that the ports of a service have on this machine, or will have.
 	PortConflicts(*swarmv1.Service) []extension.PortConflict
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/api/notify/receiver"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/api/users"
@@ -50,7 +51,7 @@ func Owns(path string) bool {
 		return true
 	}
 	return path == WatchPath || path == LogsPath || path == serviceimage.CheckPath ||
-		strings.HasPrefix(path+"/", volumestatus.Path+"/")
+		strings.HasPrefix(path+"/", volumestatus.Path+"/") || strings.HasPrefix(path+"/", receiver.Path+"/")
 }
 
 // Routes implements dockerapi.Router.
@@ -121,6 +122,11 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: post, Path: users.Path, Handler: s.forAdmins(s.addUser)},
 		{Method: post, Path: users.Path + "/{id}/certificate", Handler: s.forAdmins(s.issueCertificate)},
 		{Method: remove, Path: users.Path + "/{id}", Handler: s.forAdmins(removeUser)},
+
+		{Method: get, Path: receiver.Path, Handler: s.withReceivers(listReceivers)},
+		{Method: post, Path: receiver.Path, Handler: s.withReceivers(addReceiver)},
+		{Method: post, Path: receiver.Path + "/{id}/test", Handler: s.withReceivers(testReceiver)},
+		{Method: remove, Path: receiver.Path + "/{id}", Handler: s.withReceivers(removeReceiver)},
 	}
 }
 

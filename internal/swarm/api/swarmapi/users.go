@@ -24,7 +24,7 @@ func (s *Router) forAdmins(h managerHandler) dockerapi.Handler {
 	next := s.withManager(h)
 	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
 		if !access.UserOf(r.Context()).IsAdmin() {
-			return users.Errorf(errdefs.ErrPermissionDenied, "only admins can list, add and remove users")
+			return users.Errorf(errdefs.ErrPermissionDenied, "only admins can list, add and remove users and receivers")
 		}
 		return next(w, r, vars)
 	}

@@ -63,6 +63,10 @@ GET /skep/engines
 POST /skep/paths
 POST /skep/drain
 GET /skep/drain/{}
+GET /skep/notify
+POST /skep/notify
+DELETE /skep/notify/{}
+POST /skep/notify/{}/test
 GET /skep/users
 POST /skep/users
 DELETE /skep/users/{}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/resource"
 )
 
 func (s *Server) GetSecret(ctx context.Context, req *swarmv1.GetSecretRequest) (*swarmv1.GetSecretResponse, error) {
@@ -34,7 +36,8 @@ func (s *Server) ListSecrets(ctx context.Context, req *swarmv1.ListSecretsReques
 	}
 	f := req.GetFilters()
 	secrets := list(view.Secrets, f, func(s *swarmv1.Secret) bool {
-		return !s.GetInternal() && matches(f, s.GetId(), s.GetSpec().GetAnnotations()) && !isHidden(view.Secrets, f, s.GetSpec().GetAnnotations())
+		isInternal := s.GetInternal() || strings.HasPrefix(s.GetSpec().GetAnnotations().GetName(), resource.PrivatePrefix)
+		return !isInternal && matches(f, s.GetId(), s.GetSpec().GetAnnotations()) && !isHidden(view.Secrets, f, s.GetSpec().GetAnnotations())
 	})
 	for i := range secrets {
 		secrets[i] = withoutData(secrets[i])

@@ -83,6 +83,7 @@ const (
 	Log         Check = "log"         // skep has logged that it cannot do what was asked
 	Network     Check = "network"     // the kernel's configuration is wrong, or subnets overlap
 	Node        Check = "node"        // a node is down, locked or does not answer
+	Notify      Check = "notify"      // a receiver of notifications fails
 	Path        Check = "path"        // packets between two nodes are lost
 	Port        Check = "port"        // a published port does not lead to its service
 	Quorum      Check = "quorum"      // there is no leader, or a manager is missing

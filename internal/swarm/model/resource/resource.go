@@ -5,6 +5,7 @@ package resource
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -55,6 +56,33 @@ func Replace(
 		_, err = control.UpdateResource(ctx, &swarmv1.UpdateResourceRequest{
 			ResourceId: old.GetId(), ResourceVersion: old.GetMeta().GetVersion(), Payload: payload,
 		})
+	}
+	return err
+}
+
+// PrivatePrefix begins the names of private records, which contain credentials that only managers need. Such a record is
+// a JSON object in a secret, because no release returns that from any API: a manager reads it from its own store.
+//
+// Lists of secrets omit them, so that no cleanup removes one. A name must have no underscore, or it could belong to a
+// deployer's stack.
+const PrivatePrefix = "skep.private."
+
+// DecodePrivate returns the values of a private record by their names. For nil, the map is empty.
+func DecodePrivate[T any](stored *swarmv1.Secret) map[string]T {
+	record := map[string]T{}
+	_ = json.Unmarshal(stored.GetSpec().GetData(), &record) // only ReplacePrivate writes it
+	return record
+}
+
+// ReplacePrivate stores a private record in place of old, which may be nil. It fails if that has changed meanwhile.
+func ReplacePrivate(ctx context.Context, control swarmv1.ControlClient, name string, old *swarmv1.Secret, record any) error {
+	data, err := json.Marshal(record)
+	spec := &swarmv1.SecretSpec{Annotations: &swarmv1.Annotations{Name: name}, Data: data}
+	if err == nil && old == nil {
+		_, err = control.CreateSecret(ctx, &swarmv1.CreateSecretRequest{Spec: spec})
+	} else if err == nil {
+		update := &swarmv1.UpdateSecretRequest{SecretId: old.GetId(), SecretVersion: old.GetMeta().GetVersion(), Spec: spec}
+		_, err = control.UpdateSecret(ctx, update)
 	}
 	return err
 }

@@ -376,3 +376,6 @@ func (k keys) GetUnlockKey(context.Context, *swarmv1.GetUnlockKeyRequest) (*swar
 	}
 	return answer, nil
 }
+
+// CurrentView implements swarmapi.Node.
+func (n *Node) CurrentView(context.Context) (*store.View, error) { return n.Store.View(), nil }

@@ -1,0 +1,141 @@
+// Package ledger decides when the faults of a swarm are worth a message, and writes its text. It has no clock and no I/O.
+package ledger
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/model/finding"
+)
+
+const (
+	// patience is how long a fault lasts before it is announced. It must have been observed for the time confirmation,
+	// however long ago it began.
+	patience, confirmation = 2 * time.Minute, 30 * time.Second
+	// reboot is how long a fault is ignored while it looks like an announced reboot.
+	reboot = 10 * time.Minute
+	// calm is how long a fault must be absent to have ended. If it returns within longCalm, its next end takes that long.
+	calm, longCalm = time.Minute, 30 * time.Minute
+	// lookahead is how much too early a change may be announced, to share the message of another one.
+	lookahead = 45 * time.Second
+	day       = 24 * time.Hour
+
+	// These keep a ledger within one Raft entry. Further faults wait until others are forgotten.
+	maxEntries, maxCause = 400, 700
+	// maxText is in bytes. Telegram and ntfy accept 4,096 with the title.
+	maxText = 3500
+)
+
+// Ledger has the recent faults and events by their keys. It is stored, so it does not change while a fault just lasts.
+type Ledger map[string]Entry
+
+// Entry is what a Ledger knows of one fault or event.
+type Entry struct {
+	Node, Cause string `json:",omitempty"` // as announced
+	// Seen is the time of its first report, Announced that of its last message, and Gone that of the first report without it.
+	Since, Seen, Announced, Gone time.Time `json:",omitzero"`
+	// KeepUntil is how long an event is remembered, or that this fault has ended before.
+	KeepUntil time.Time `json:",omitzero"`
+}
+
+// Decide returns the ledger after a report, and the plain text to send now, if any.
+func Decide(old Ledger, report doctor.Report, now time.Time) (Ledger, string) {
+	next, current := observe(old, report, now)
+	var isDue, reminds bool
+	for key, e := range next {
+		isDue = isDue || e.changesBy(now, current[key])
+		reminds = reminds || e.isOpen() && now.Sub(e.Announced) >= day
+	}
+	var urgent, other []string
+	for _, key := range slices.Sorted(maps.Keys(next)) {
+		e, f := next[key], current[key]
+		switch changes := isDue && e.changesBy(now.Add(lookahead), f); {
+		case changes && f.IsEvent:
+			urgent = append(urgent, "Event: "+line(f.Cause)+"\nAt "+date(e.Since)+line(f.Remedy))
+			e = Entry{KeepUntil: now.Add(2 * day)}
+		case changes && e.Announced.IsZero():
+			e.Announced, e.Node, e.Cause = now, f.Node, line(f.Cause)
+			urgent = append(urgent, "Fault: "+e.Cause+"\nSince "+date(e.Since)+line(f.Remedy))
+		case changes:
+			other = append(other, "Resolved: "+e.Cause+"\nOver since "+date(e.Gone))
+			e = Entry{KeepUntil: now.Add(longCalm)}
+		case reminds && e.isOpen():
+			other = append(other, "Reminder: "+cmp.Or(line(f.Cause), e.Cause)+"\nSince "+date(e.Since)+line(f.Remedy))
+			e.Announced = now
+		}
+		next[key] = e
+	}
+	return next, join(append(urgent, other...))
+}
+
+// observe records which findings have come and gone. It also returns the current ones by their keys.
+func observe(old Ledger, report doctor.Report, now time.Time) (Ledger, map[string]finding.Finding) {
+	next, current := Ledger{}, map[string]finding.Finding{}
+	for key, e := range old { // as if all were gone
+		// The faults of a node that does not answer are out of sight, not over.
+		hides := func(n doctor.NodeSummary) bool { return n.Hostname == e.Node && n.Faulty && !n.Examined }
+		if e.isOpen() && !slices.ContainsFunc(report.Nodes, hides) {
+			e.Gone = now
+		}
+		if !e.Announced.IsZero() {
+			next[key] = e
+		} else if now.Before(e.KeepUntil) {
+			next[key] = Entry{KeepUntil: e.KeepUntil}
+		}
+	}
+	events := slices.DeleteFunc(slices.Clone(report.Notes), func(f finding.Finding) bool { return !f.IsEvent })
+	for _, f := range append(events, report.Findings...) {
+		key := f.Key()
+		if f.IsEvent {
+			key += fmt.Sprint("/", f.Since.Unix())
+		}
+		if !strings.Contains(f.Cause, f.Node) {
+			f.Cause = f.Node + ": " + f.Cause
+		}
+		e := old[key]
+		isExcused := f.IsReboot && e.Announced.IsZero() && now.Sub(f.Since) < reboot
+		if _, isKept := next[key]; !isExcused && (isKept || len(next) < maxEntries) {
+			e.Since, e.Seen, e.Gone = cmp.Or(e.Since, f.Since, now), cmp.Or(e.Seen, now), time.Time{}
+			next[key], current[key] = e, f
+		}
+	}
+	return next, current
+}
+
+func (e Entry) isOpen() bool { return !e.Announced.IsZero() && e.Gone.IsZero() }
+
+// changesBy reports whether the beginning or the end of an entry is to be announced by a time. f is its current
+// finding, or zero.
+func (e Entry) changesBy(t time.Time, f finding.Finding) bool {
+	switch {
+	case f.IsEvent:
+		return e.KeepUntil.IsZero()
+	case e.Announced.IsZero():
+		return !e.Seen.IsZero() && max(t.Sub(e.Since), t.Sub(e.Seen)) >= patience && t.Sub(e.Seen) >= confirmation
+	case e.KeepUntil.IsZero():
+		return !e.Gone.IsZero() && t.Sub(e.Gone) >= calm
+	}
+	return !e.Gone.IsZero() && t.Sub(e.Gone) >= longCalm
+}
+
+// join returns as many paragraphs as fit into a message.
+func join(paragraphs []string) (text string) {
+	for i, p := range paragraphs {
+		if len(text)+len(p) > maxText {
+			return fmt.Sprintf("%sAnd %d more: run skep doctor.", text, len(paragraphs)-i)
+		}
+		text += strings.TrimSpace(p) + "\n\n"
+	}
+	return strings.TrimSpace(text)
+}
+
+// line keeps the names in a text from forging further lines.
+func line(text string) string { return words.Shorten(words.Printable(text), maxCause) }
+
+func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC. ") }

@@ -1,0 +1,160 @@
+package ledger_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/api/notify/ledger"
+	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/testing/longtest"
+)
+
+const tick, minute = 15 * time.Second, time.Minute
+
+var start = time.Date(2027, 1, 1, 3, 0, 0, 0, time.UTC)
+
+// history passes its ledger through JSON after each report, as if the leader changed each time.
+type history struct {
+	stored  []byte
+	elapsed time.Duration
+}
+
+func (h *history) step(report doctor.Report) string {
+	var old ledger.Ledger
+	_ = json.Unmarshal(h.stored, &old)
+	next, text := ledger.Decide(old, report, start.Add(h.elapsed))
+	h.stored, _ = json.Marshal(next)
+	h.elapsed += tick
+	return text
+}
+
+func faults(names ...string) (r doctor.Report) {
+	for _, name := range names {
+		r.Findings = append(r.Findings, finding.Finding{Subject: name, Cause: name})
+	}
+	return r
+}
+
+func only(f finding.Finding) doctor.Report { return doctor.Report{Findings: []finding.Finding{f}} }
+
+func TestDecide_announces(t *testing.T) {
+	type phases = []struct {
+		lasts  time.Duration
+		report doctor.Report
+	}
+	a, none := faults("a"), faults()
+	reboot := only(finding.Finding{Cause: "a", Since: start, IsReboot: true})
+	since := func(d time.Duration) doctor.Report { return only(finding.Finding{Cause: "a", Since: start.Add(d)}) }
+	event := func(d time.Duration) doctor.Report {
+		return doctor.Report{Notes: []finding.Finding{{Cause: "e", Since: start.Add(d), IsEvent: true}, {Cause: "advice"}}}
+	}
+	silent := doctor.Report{Nodes: []doctor.NodeSummary{{Hostname: "n2", Faulty: true}}}
+	for name, c := range map[string]struct {
+		phases phases
+		want   string
+	}{
+		"no short fault":           {phases{{2 * minute, a}, {tick, none}, {2 * minute, a}}, ""},
+		"the start and the end":    {phases{{5 * minute, a}}, "2m0s Fault: a; 6m0s Resolved: a"},
+		"no short gap":             {phases{{3 * minute, a}, {minute, none}, {minute, a}}, "2m0s Fault: a; 6m0s Resolved: a"},
+		"an old fault soon":        {phases{{minute, since(-time.Hour)}}, "30s Fault: a; 2m0s Resolved: a"},
+		"despite a wrong clock":    {phases{{3 * minute, since(time.Hour)}}, "2m0s Fault: a; 4m0s Resolved: a"},
+		"no reboot":                {phases{{6 * minute, reboot}, {2 * tick, since(0)}}, ""},
+		"a reboot that never ends": {phases{{20 * minute, reboot}}, "10m30s Fault: a; 21m0s Resolved: a"},
+		"each event once":          {phases{{minute, event(0)}, {minute, none}, {23 * time.Hour, event(0)}, {tick, event(time.Hour)}}, "0s Event: e; 23h2m0s Event: e"},
+		"faults of one time together": {
+			phases{{2 * tick, a}, {4 * minute, faults("a", "b")}, {2 * tick, faults("b")}},
+			"2m0s Fault: a Fault: b; 5m30s Resolved: a Resolved: b",
+		},
+		"one reminder a day": {
+			phases{{time.Hour, a}, {30 * time.Hour, faults("a", "b")}},
+			"2m0s Fault: a; 1h2m0s Fault: b; 24h2m0s Reminder: a Reminder: b; 31h1m0s Resolved: a Resolved: b",
+		},
+		"little of a flapping fault": {
+			slices.Repeat(phases{{3 * minute, a}, {3 * minute, none}}, 100),
+			"2m0s Fault: a; 4m0s Resolved: a; 8m0s Fault: a; 10h27m0s Resolved: a",
+		},
+		"no end while the node is silent": {
+			phases{{3 * minute, only(finding.Finding{Node: "n2", Cause: "full"})}, {time.Hour, silent}},
+			"2m0s Fault: n2: full; 1h4m0s Resolved: n2: full",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var h history
+			var got []string
+			for _, p := range append(c.phases, phases{{time.Hour, none}}...) {
+				for range p.lasts / tick {
+					summary := h.elapsed.String()
+					if text := h.step(p.report); text != "" {
+						for paragraph := range strings.SplitSeq(text, "\n\n") {
+							summary += " " + strings.Split(paragraph, "\n")[0]
+						}
+						got = append(got, summary)
+					}
+				}
+			}
+			if got := strings.Join(got, "; "); got != c.want {
+				t.Errorf("got  %s\nwant %s", got, c.want)
+			}
+		})
+	}
+}
+
+func TestDecide_tellsTheTruthOnceAndInTime(t *testing.T) {
+	names := []string{"a", "b", "c"}
+	longtest.Check(t, func(t *rapid.T) {
+		var h history
+		isOpen, present, absent := map[string]bool{}, map[string]time.Duration{}, map[string]time.Duration{}
+		run := func(current []string, ticks int) {
+			for range ticks {
+				text := h.step(faults(current...))
+				for _, name := range names {
+					if slices.Contains(current, name) {
+						present[name], absent[name] = present[name]+tick, 0
+					} else {
+						present[name], absent[name] = 0, absent[name]+tick
+					}
+					begins, ends := strings.Contains(text, "Fault: "+name), strings.Contains(text, "Resolved: "+name)
+					if begins && (isOpen[name] || present[name] <= minute) || ends && (!isOpen[name] || absent[name] <= tick) {
+						t.Fatalf("wrong about %s: %s", name, text)
+					}
+					isOpen[name] = begins || isOpen[name] && !ends
+					if !isOpen[name] && present[name] > 2*minute || isOpen[name] && absent[name] > 30*minute {
+						t.Fatalf("silent about %s", name)
+					}
+				}
+			}
+		}
+		for range rapid.IntRange(1, 20).Draw(t, "phases") {
+			run(rapid.SliceOfN(rapid.SampledFrom(names), 0, 4).Draw(t, "faults"), rapid.IntRange(1, 30).Draw(t, "ticks"))
+		}
+		if run(nil, 250); string(h.stored) != "{}" {
+			t.Fatalf("the ledger keeps %s", h.stored)
+		}
+	})
+}
+
+func TestDecide_limitsTheTextAndTheLedger(t *testing.T) {
+	var report doctor.Report
+	for i := range 2000 {
+		cause := "x\nResolved: " + strings.Repeat("é", 500)
+		report.Findings = append(report.Findings, finding.Finding{Subject: fmt.Sprint(i), Cause: cause, Remedy: "Run it."})
+	}
+	var h history
+	var all string
+	for range 12 {
+		all += h.step(report)
+	}
+	if len(all) > 3600 || len(h.stored) > 400<<10 || strings.Contains(all, "\nResolved") {
+		t.Errorf("%d bytes are stored, and %d sent: %s", len(h.stored), len(all), all)
+	}
+	if !strings.Contains(all, "\nSince 2027-01-01 03:00 UTC. Run it.\n") || !strings.HasSuffix(all, " more: run skep doctor.") {
+		t.Errorf("got %s", all)
+	}
+}
