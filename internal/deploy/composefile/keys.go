@@ -20,7 +20,7 @@ func TopKeys() []Row {
 	return []Row{
 		{Keys: "name", Text: "the name of the stack, unless the command has one"},
 		{Keys: "services jobs", Text: "services of the swarm, named `STACK_NAME`, with `-` for a dot, cut to 63 characters"},
-		{Keys: "x-skep x-skep.standby x-skep.data", Text: "[`skep.standby` and `skep.data`](labels.md#services-of-a-swarm) " +
+		{Keys: "x-skep x-skep.standby x-skep.failover x-skep.data", Text: "[the labels `skep.NAME`](labels.md#services-of-a-swarm) " +
 			"for all services and jobs, except global ones and those with the policy `leave`. A service's own label wins"},
 		{Keys: "version", Text: "none, as in Compose"},
 		{Keys: "include include.path include.env_file include.project_directory", Text: asInCompose + ", for local files"},

@@ -30,6 +30,9 @@ func (p *Project) readSettings() (err error) {
 			label["skep."+name] = ""
 		}
 		problem := skeplabel.Check(skeplabel.OnService, nil, label)
+		if label[skeplabel.Failover] == skeplabel.FailoverAuto && settings["standby"] == nil {
+			problem = errors.New("an automatic failover needs a standby; add standby: 1m beside it")
+		}
 		if !slices.Contains(settingNames(), name) {
 			problem = errors.New("there is no such key; the nearest is " + words.Nearest(name, settingNames()))
 		}
@@ -50,7 +53,7 @@ func (p *Project) checkSettingsKey(d document, tree any, path ...string) (err er
 			err = errors.Join(err, p.checkSettingsKey(d, value, at...))
 		case len(path) > 0 || d.isIncluded:
 			return p.Refusal(SettingsKey+" is for the whole stack: put it at the top level of the main file or an override file. "+
-				"For one service, set skep.standby or skep.data in deploy.labels", at...)
+				"For one service, set a label such as skep.standby in deploy.labels", at...)
 		case key != SettingsKey || asMap(value) == nil:
 			return p.Refusal("write "+SettingsKey+" with keys below it, such as standby: 1m", at...)
 		}

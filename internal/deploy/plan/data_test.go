@@ -29,6 +29,8 @@ type machines struct {
 	dir   string
 	found map[string]volumestatus.Found // by hostname and path, as in n1/srv
 	last  *plan.Plan
+	// managers and withoutLeases have hostnames.
+	managers, withoutLeases []string
 }
 
 func newMachines(t *testing.T, files map[string]string) *machines {

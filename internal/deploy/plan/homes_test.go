@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -63,11 +64,16 @@ func (m *machines) stored(spec swarm.ServiceSpec) *swarmv1.ServiceSpec {
 // view returns a store with the nodes, services, tasks and records. n1 has 1 GiB of memory, n2 has 2, and so on.
 func (m *machines) view() *store.View {
 	s := storetest.New(m.t)
-	can := extension.Capabilities{Skep: true, Socket: true, Compose: true, MovesVolumes: true, StackData: true}
+	can := extension.Capabilities{Skep: true, Socket: true, Compose: true, MovesVolumes: true, StackData: true, Networks: true}
 	err := s.Update(m.t.Context(), func(tx *store.Tx) (err error) {
 		for i, n := range m.NodeList {
+			can.Leases = !slices.Contains(m.withoutLeases, n.ID)
+			role := swarmv1.NodeRole_WORKER
+			if slices.Contains(m.managers, n.ID) {
+				role = swarmv1.NodeRole_MANAGER
+			}
 			err = errors.Join(err, tx.Create(&swarmv1.Node{
-				Id: n.ID, Spec: &swarmv1.NodeSpec{}, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY},
+				Id: n.ID, Role: role, Spec: &swarmv1.NodeSpec{}, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY},
 				Description: &swarmv1.NodeDescription{
 					Hostname: n.ID, Resources: &swarmv1.Resources{MemoryBytes: int64(i+1) << 30},
 					Engine: &swarmv1.EngineDescription{EngineVersion: n.Description.Engine.EngineVersion, Plugins: can.Plugins()},

@@ -25,17 +25,17 @@ func onDiskAndUploaded(t *testing.T, files map[string]string, check func(*compos
 func TestSettings_labelEachServiceWhoseDataCanHaveAHome(t *testing.T) {
 	files := map[string]string{
 		"compose.yaml": `
-x-skep: {standby: 1h, data: spread}
+x-skep: {standby: 1h, data: spread, failover: auto}
 x-step: {image: a}
 services:
   web: {image: a}
-  db: {image: a, deploy: {labels: {skep.standby: 5s}}}
+  db: {image: a, deploy: {labels: {skep.standby: 5s, skep.failover: manual}}}
   migrate: {image: a, deploy: {mode: replicated-job}}
   agent: {image: a, deploy: {mode: global}}
   cache: {image: a, deploy: {labels: {skep.volume-policy: leave}}}`,
 		"compose.override.yaml": "x-skep: {standby: $EVERY}", ".env": "EVERY=1m",
 	}
-	want := map[string]string{"shop_web": "1m spread", "shop_db": "5s spread", "shop_migrate": "1m spread"}
+	want := map[string]string{"shop_web": "1m spread auto", "shop_db": "5s spread manual", "shop_migrate": "1m spread auto"}
 	onDiskAndUploaded(t, files, func(project *composefile.Project, err error) {
 		if err != nil {
 			t.Fatal(err)
@@ -46,7 +46,8 @@ services:
 		}
 		for _, service := range s.Services {
 			labels := service.Spec.Labels
-			if got := strings.TrimSpace(labels[skeplabel.Standby] + " " + labels[skeplabel.Data]); got != want[service.Spec.Name] {
+			got := strings.TrimSpace(labels[skeplabel.Standby] + " " + labels[skeplabel.Data] + " " + labels[skeplabel.Failover])
+			if got != want[service.Spec.Name] {
 				t.Errorf("%s has %q", service.Spec.Name, got)
 			}
 		}
@@ -66,6 +67,8 @@ func TestSettings_mistakesAreRefused(t *testing.T) {
 		"x-skep: {standby: 60}":               `such as 5m, not "60"`,
 		"x-skep: {standby: }":                 "want a duration",
 		"x-skep: {standby: '${NONE:-}'}":      "want a duration",
+		"x-skep: {failover: auto}":            "needs a standby; add standby: 1m",
+		"x-skep: {failover: true}":            "manual",
 		"x-skep: {data: apart}":               "together",
 		"x-skep: [standby=1m]":                "x-skep: write x-skep with keys",
 		"x-skep:":                             "x-skep: write x-skep with keys",

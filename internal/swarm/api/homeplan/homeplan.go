@@ -7,7 +7,7 @@
 //  2. Find the data that exists. Its record says where it is. Data without a record is looked for in the answers of the
 //     nodes (find.go).
 //  3. Let the scheduler choose the nodes for new data (choose.go).
-//  4. Say how many machines the stack needs, and what has no copy (summary.go).
+//  4. Say how many machines the stack needs, what has no copy, and what a failover loses (summary.go).
 //  5. Refuse a deploy after which a task would not get its data, or would damage that of another stack (check.go).
 package homeplan
 
@@ -68,6 +68,7 @@ func Plan(in Input) volumestatus.Homes {
 	p.chooseHomes()
 	p.countMachines()
 	p.reportCopies()
+	p.reportFailover()
 	p.data = slices.DeleteFunc(p.data, func(d *dataItem) bool { return d.home.ID == "" })
 	for _, d := range p.data {
 		p.check(d)

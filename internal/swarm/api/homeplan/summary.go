@@ -1,10 +1,13 @@
 package homeplan
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -52,3 +55,58 @@ func (p *planner) reportCopies() {
 		p.note("no other machine has a copy of %s; to keep one, add x-skep: {standby: 1m}", words.List(unprotected))
 	}
 }
+
+// reportFailover says what an automatic failover can lose, and refuses now what the leader would refuse half way.
+func (p *planner) reportFailover() {
+	var interval time.Duration
+	for _, s := range p.Planned {
+		if err := cmp.Or(control.CheckFences(p.View, s, slices.Values(p.Planned)), control.CheckLeaseNodes(p.View, s)); err != nil {
+			p.refuse("%v", err)
+		} else if err := control.CheckFences(p.View, s, p.View.Services.All()); err != nil {
+			p.refuse("%v. That concerns a service as it is deployed now; change it first", err)
+		}
+		if failsOver(s) {
+			interval = max(interval, skeplabel.StandbyOf(s.GetSpec().GetAnnotations()))
+		}
+	}
+	for _, d := range p.data {
+		for _, s := range d.writers {
+			switch {
+			case failsOver(s):
+				p.checkLease(d, s)
+			case failsOver(p.View.Services.Get(s.GetId())):
+				p.warn("failover auto is turned off for %s: if its home dies, it waits for you", d.name)
+			case interval > 0 && skeplabel.StandbyOf(s.GetSpec().GetAnnotations()) > 0:
+				p.warn("service %s lacks failover auto, so no data that shares its standby fails over by itself", nameOf(s))
+			}
+		}
+	}
+	if interval > 0 {
+		p.note("failover auto: if the home dies, services wait only a minute, but lose their last writes: usually up to %s, at most %s",
+			interval, 2*interval+time.Minute)
+	}
+}
+
+// checkLease reports what keeps the home, or all nodes that may have the standby, from taking part in a lease.
+func (p *planner) checkLease(d *dataItem, s *swarmv1.Service) {
+	var unsupported error
+	var witnesses []string
+	standby := volumes.StandbyOf(p.View, d.name)
+	for n := range p.View.Nodes.All() {
+		if n.GetId() == d.home.ID || !suits(n, d.services...) || (standby != nil && n.GetId() != standby.Node.ID) {
+			continue
+		}
+		if unsupported = control.CheckLeaseNodes(p.View, s, d.home.ID, n.GetId()); unsupported == nil {
+			witnesses = append(witnesses, n.GetId())
+		}
+	}
+	isSpare := func(id string) bool { return !volumes.IsNeededForMajority(p.View, id) }
+	if len(witnesses) == 0 && unsupported != nil {
+		p.refuse("%v", unsupported)
+	} else if len(witnesses) > 0 && (!isSpare(d.home.ID) || !slices.ContainsFunc(witnesses, isSpare)) {
+		p.warn("the stack will not fail over by itself: the managers have no majority without its home or its standby's node; " +
+			"make three nodes managers with docker node promote")
+	}
+}
+
+func failsOver(s *swarmv1.Service) bool { return skeplabel.FailsOver(s.GetSpec().GetAnnotations()) }

@@ -214,25 +214,14 @@ func (c call) keptLogin(old, spec *swarmv1.ServiceSpec) string {
 	return old.GetTask().GetContainer().GetPullOptions().GetRegistryAuth()
 }
 
-// checkManagersSupport repeats checks of the leader, which may be of a release that ignores the labels skep.publish
-// and skep.socket=read.
+// checkManagersSupport repeats a check of the leader, which may be of a release that ignores a label.
 func (c call) checkManagersSupport(old, spec *swarmv1.ServiceSpec) error {
-	binds, reads := validate.BindsPorts(old, spec), validate.AddsReadSocket(old, spec)
-	if !binds && !reads {
+	required := validate.NewRequirements(old, spec)
+	if len(required) == 0 {
 		return nil
 	}
 	managers, err := c.managers()
-	if err != nil {
-		return err
-	}
-	all := slices.Values(managers)
-	if err := validate.ManagersSupportPublish(all); binds && err != nil {
-		return err
-	}
-	if reads {
-		return validate.ManagersSupportReadSocket(all)
-	}
-	return nil
+	return cmp.Or(err, validate.ManagersMeet(slices.Values(managers), required))
 }
 
 func (c call) managers() ([]*swarmv1.Node, error) {

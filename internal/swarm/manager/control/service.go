@@ -105,7 +105,7 @@ func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRe
 		if err := cmp.Or(checkDependencies(tx.View, service), s.checkPublishedPorts(tx.View, service.GetSpec())); err != nil {
 			return err
 		}
-		if err := cmp.Or(checkStartOrder(tx.View, nil, service), checkManagersSupport(tx.View, nil, spec)); err != nil {
+		if err := cmp.Or(checkStartOrder(tx.View, nil, service), checkSupport(tx.View, nil, service)); err != nil {
 			return err
 		}
 		return create(tx, service, "name conflicts with an existing object: service", service.GetSpec().GetAnnotations().GetName())

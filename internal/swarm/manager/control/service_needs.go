@@ -2,6 +2,8 @@ package control
 
 import (
 	"cmp"
+	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -12,7 +14,9 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -59,29 +63,23 @@ func checkStartOrder(view *store.View, old, service *swarmv1.Service) error {
 	return invalid("%s", err)
 }
 
-// checkManagersSupport returns an error if spec adds a label that restricts a service, and a manager would ignore it.
-func checkManagersSupport(view *store.View, old, spec *swarmv1.ServiceSpec) error {
-	if validate.AddsReadSocket(old, spec) {
-		if err := validate.ManagersSupportReadSocket(view.Nodes.All()); err != nil {
-			return err
-		}
+// checkSupport returns an error if the nodes could not do what the labels of a service ask for. old may be nil.
+func checkSupport(view *store.View, old, service *swarmv1.Service) error {
+	if err := validate.ManagersMeet(view.Nodes.All(), validate.NewRequirements(old.GetSpec(), service.GetSpec())); err != nil {
+		return err
 	}
-	if !validate.BindsPorts(old, spec) {
-		return nil
+	if err := cmp.Or(CheckFences(view, service, view.Services.Unordered()), CheckLeaseNodes(view, service)); err != nil {
+		return unmet("%v", err)
 	}
-	return validate.ManagersSupportPublish(view.Nodes.All())
+	return nil
 }
 
 // checkPromotion returns an error if a node would, as a manager, ignore a label that restricts a service.
 func checkPromotion(view *store.View, node *swarmv1.Node) error {
 	promoted := slices.Values([]*swarmv1.Node{node})
-	noPublish, noReadSocket := validate.ManagersSupportPublish(promoted), validate.ManagersSupportReadSocket(promoted)
 	for s := range view.Services.All() {
-		switch {
-		case noPublish != nil && skeplabel.HasPublish(s.GetSpec().GetAnnotations()):
-			return noPublish
-		case noReadSocket != nil && skeplabel.WantsReadSocket(s.GetSpec().GetTask()):
-			return noReadSocket
+		if err := validate.ManagersMeet(promoted, validate.NewRequirements(nil, s.GetSpec())); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -144,3 +142,61 @@ func notFound(kind string, names []string) error {
 	}
 	return invalid("%ss not found: %s", kind, strings.Join(names, ", "))
 }
+
+// CheckFences returns an error if s, alone or with one of the others, would give data that fails over by itself a writer
+// that cannot be fenced. A service whose stored version has that fault already stays updatable.
+func CheckFences(view *store.View, s *swarmv1.Service, others iter.Seq[*swarmv1.Service]) error {
+	if !failsOver(s) && volumes.WhyUnfenceable(view, s.GetSpec().GetTask(), s.GetSpec().GetAnnotations()) == "" {
+		return nil
+	}
+	if stored := view.Services.Get(s.GetId()); stored != s && CheckFences(view, stored, view.Services.Unordered()) != nil {
+		return nil
+	}
+	err := checkFence(view, s, s)
+	for other := range others {
+		if other.GetId() != s.GetId() {
+			err = cmp.Or(err, checkFence(view, s, other), checkFence(view, other, s))
+		}
+	}
+	return err
+}
+
+func checkFence(view *store.View, owner, writer *swarmv1.Service) error {
+	why := volumes.WhyUnfenceable(view, writer.GetSpec().GetTask(), writer.GetSpec().GetAnnotations())
+	if why == "" || !failsOver(owner) {
+		return nil
+	}
+	for _, m := range localvolume.MountsOfSlot(owner, localvolume.FirstSlot(owner)) {
+		r := volumes.Get(view, m.Name)
+		isCopied := (m.WritesAtHome() || m.IsDataPath) && (r == nil || r.State != localvolume.Shared)
+		writes := func(w localvolume.Mount) bool { return w.Writes && w.Name == m.Name }
+		if isCopied && slices.ContainsFunc(localvolume.MountsOfSlot(writer, localvolume.FirstSlot(writer)), writes) {
+			return fmt.Errorf("%s cannot fail over by itself, because its writer %s cannot be fenced: %s",
+				m.Name, writer.GetSpec().GetAnnotations().GetName(), why)
+		}
+	}
+	return nil
+}
+
+// CheckLeaseNodes returns an error if s newly asks for an automatic failover, and a node cannot take part in that: a
+// manager, one with its data or its standby, or one of nodeIDs.
+func CheckLeaseNodes(view *store.View, s *swarmv1.Service, nodeIDs ...string) error {
+	if !failsOver(s) || failsOver(view.Services.Get(s.GetId())) {
+		return nil
+	}
+	mounts := localvolume.MountsOfSlot(s, localvolume.FirstSlot(s))
+	for t := range view.Tasks.ByService(s.GetId()) {
+		mounts = append(mounts, localvolume.MountsOfSlot(s, t.GetSlot())...)
+	}
+	for _, m := range mounts {
+		if r := volumes.Get(view, m.Name); r != nil {
+			nodeIDs = append(nodeIDs, r.Node.ID)
+		}
+		if standby := volumes.StandbyOf(view, m.Name); standby != nil {
+			nodeIDs = append(nodeIDs, standby.Node.ID)
+		}
+	}
+	return volumes.CheckLeaseSupport(view, nodeIDs...)
+}
+
+func failsOver(s *swarmv1.Service) bool { return skeplabel.FailsOver(s.GetSpec().GetAnnotations()) }

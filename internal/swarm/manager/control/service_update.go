@@ -61,7 +61,7 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		if err := cmp.Or(checkDependencies(tx.View, service), checkStartOrder(tx.View, old, service)); err != nil {
 			return err
 		}
-		if err := checkManagersSupport(tx.View, old.GetSpec(), service.GetSpec()); err != nil {
+		if err := checkSupport(tx.View, old, service); err != nil {
 			return err
 		}
 		if err := s.checkChangedPorts(tx.View, old.GetSpec(), service.GetSpec()); err != nil {

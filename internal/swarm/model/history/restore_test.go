@@ -47,6 +47,9 @@ func TestRestore_changesNeitherThePlaceOfDataNorItsProtection(t *testing.T) {
 		notes                          int
 	}{
 		"a later standby":    {recorded: "db v=1" + leave, present: "db v=2 skep.standby=1m", want: "db v=1 skep.standby=1m"},
+		"a later failover":   {recorded: "db", present: "db skep.failover=auto", want: "db skep.failover=auto"},
+		"an ended failover":  {recorded: "db skep.failover=auto", present: "db v=2", want: "db"},
+		"a stack's failover": {recorded: "db", other: "skep.failover=auto", want: "db skep.failover=auto"},
 		"an ended standby":   {recorded: "db skep.standby=1m", present: "db skep.data=spread", want: "db skep.data=spread"},
 		"a forgotten mount":  {recorded: "db skep.standby=1m", present: "v=2", want: "db skep.standby=1m"},
 		"a bad constraint":   {recorded: "db node.id==n2", present: "db node.id==typo", want: "db node.id==n2"},

@@ -103,7 +103,7 @@ func FailsOver(service *swarmv1.Annotations) bool {
 }
 
 func checkFailover(value string, service *swarmv1.ServiceSpec) error {
-	if value == FailoverAuto && StandbyOf(service.GetAnnotations()) == 0 {
+	if value == FailoverAuto && service != nil && StandbyOf(service.GetAnnotations()) == 0 {
 		return errors.New("an automatic failover needs a standby; add " + Standby + "=1m")
 	}
 	return nil

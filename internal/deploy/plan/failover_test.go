@@ -1,0 +1,54 @@
+package plan_test
+
+import (
+	"strings"
+	"testing"
+)
+
+const (
+	autoFailover = "x-skep: {standby: 1m, failover: auto}\n"
+	database     = "volumes: {db: }\nservices:\n  db: {image: a, volumes: ['db:/d']}\n"
+)
+
+func TestNew_saysWhatAFailoverLoses(t *testing.T) {
+	m := newMachines(t, nil).want(database, "!failover").apply("n1")
+	m.want(autoFailover+database, "usually up to 1m0s, at most 3m0s", "!WARNING").apply("n1")
+	if m.last.Services[0].Restart {
+		t.Error("the label restarts the service")
+	}
+	m.want("x-skep: {standby: 1m}\n"+database, "WARNING failover auto is turned off for shop_db", "!at most")
+	m.want(autoFailover+database+"  web: {image: a, volumes: ['/srv/a:/a'], deploy: {labels: {skep.failover: manual}}}",
+		"WARNING service shop_web lacks failover auto")
+	m.want(web("deploy: {labels: {skep.failover: auto}}"), "refused", "needs a standby")
+}
+
+func TestNew_checksTheNodesOfAFailover(t *testing.T) {
+	for _, c := range []struct{ managers, old, want string }{
+		{"n3 n2 n1", "", "!WARNING"},
+		{"n3", "", "!WARNING"},
+		{"n1", "", "no majority"}, // the home
+		{"n3 n2", "", "no majority"},
+		{"n3", "n2", "no majority"},
+		{"n3", "n3", "n3 is too old"},
+		{"", "n1", "n1 is too old"},
+		{"", "n3 n2", "is too old"},
+		{"", "n2", "!refused"},
+	} {
+		m := newMachines(t, nil)
+		m.managers, m.withoutLeases = strings.Fields(c.managers), strings.Fields(c.old)
+		m.want(autoFailover+database, c.want)
+	}
+	m := newMachines(t, nil).want(autoFailover + database).apply("n1")
+	m.withoutLeases = []string{"n1"}
+	m.want(autoFailover+strings.Replace(database, "image: a", "image: b", 1), "!refused")
+}
+
+func TestNew_refusesAWriterThatCannotBeFenced(t *testing.T) {
+	const proxy = database + "  proxy: {image: a, network_mode: host, "
+	const refusal = "its writer shop_proxy cannot be fenced"
+	newMachines(t, nil).want(autoFailover+proxy+"volumes: ['db:/d:ro', '/var/run/docker.sock:/s']}", "!refused").
+		want(autoFailover+proxy+"volumes: ['/srv/a:/a']}", refusal).
+		want(autoFailover+proxy+"volumes: ['db:/d'], deploy: {mode: global}}", refusal, "!deployed now").
+		want(proxy+"volumes: ['db:/d']}", "!refused").apply("n1").
+		want(autoFailover+proxy+"}", refusal, "deployed now")
+}

@@ -1,0 +1,51 @@
+package validate
+
+import (
+	"cmp"
+	"iter"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+)
+
+// Requirement is a label that no manager may ignore.
+type Requirement struct {
+	label, harm string
+	isMet       func(extension.Capabilities) bool
+}
+
+// NewRequirements returns the requirements that spec adds to those of old, which is nil for a new service.
+func NewRequirements(old, spec *swarmv1.ServiceSpec) (all []Requirement) {
+	was, is := old.GetAnnotations(), spec.GetAnnotations()
+	if skeplabel.HasPublish(is) && !skeplabel.SamePublish(was, is) {
+		all = append(all, Requirement{skeplabel.Publish, "would open the ports on all addresses",
+			func(can extension.Capabilities) bool { return can.Publish }})
+	}
+	if skeplabel.WantsReadSocket(spec.GetTask()) && !skeplabel.WantsReadSocket(old.GetTask()) {
+		all = append(all, Requirement{"skep.socket=read", "could give tasks the full socket",
+			func(can extension.Capabilities) bool { return can.ReadSocket }})
+	}
+	if skeplabel.FailsOver(is) && !skeplabel.FailsOver(was) {
+		all = append(all, Requirement{"skep.failover=auto", "would prevent an automatic failover",
+			func(can extension.Capabilities) bool { return can.Leases }})
+	}
+	return all
+}
+
+// ManagersMeet returns an error if one of the nodes is a manager, or is to become one, and does not meet a requirement.
+func ManagersMeet(nodes iter.Seq[*swarmv1.Node], required []Requirement) error {
+	for _, r := range required {
+		for n := range nodes {
+			manages := n.GetRole() == swarmv1.NodeRole_MANAGER || n.GetSpec().GetDesiredRole() == swarmv1.NodeRole_MANAGER
+			if manages && !r.isMet(extension.CapabilitiesOf(n.GetDescription())) {
+				return status.Errorf(codes.FailedPrecondition, "node %s does not support the label %s, and as a manager %s: "+
+					"upgrade skep there, or make it a worker", cmp.Or(n.GetDescription().GetHostname(), n.GetId()), r.label, r.harm)
+			}
+		}
+	}
+	return nil
+}
