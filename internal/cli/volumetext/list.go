@@ -95,6 +95,8 @@ func standbyState(s *volumestatus.Standby, now time.Time) string {
 		return "new node (may lack the standby)"
 	case s.Stale:
 		return fmt.Sprintf("standby (stale: %s old)", age)
+	case s.FailsOver:
+		return fmt.Sprintf("standby (%s old, freeze %s, failover auto)", age, s.Frozen.Round(time.Millisecond))
 	}
 	return fmt.Sprintf("standby (%s old, freeze %s)", age, s.Frozen.Round(time.Millisecond))
 }

@@ -70,3 +70,12 @@ func TestVolumeNotes_sayWhyTasksWait(t *testing.T) {
 		}
 	}
 }
+
+func TestStandbyState_showsFailoverAuto(t *testing.T) {
+	for _, isAuto := range []bool{true, false} {
+		got := standbyState(&volumestatus.Standby{Time: time.Now(), FailsOver: isAuto}, time.Now())
+		if strings.Contains(got, "failover auto") != isAuto {
+			t.Errorf("%t: got %q", isAuto, got)
+		}
+	}
+}

@@ -127,3 +127,19 @@ func TestStacks_showTheirHomeAndCopy(t *testing.T) {
 		}
 	}
 }
+
+func TestStacks_showFailoverAuto(t *testing.T) {
+	v := stackView(1)
+	v.TracksVolumes = true
+	for _, isAuto := range []bool{true, false} {
+		v.Volumes = []*model.Volume{{Status: &volumestatus.Volume{
+			Name: "shop_db", Stack: "shop", Current: &volumestatus.Copy{}, Services: []string{"shop_s0"},
+			Standby: &volumestatus.Standby{Node: &volumestatus.Node{Hostname: "n3"}, Time: time.Now(), FailsOver: isAuto},
+		}}}
+		for _, path := range []string{"/volumes", "/stacks"} {
+			if page := get(t, New(newFakeFeed(v), Options{}), path).Body.String(); strings.Contains(page, ", failover auto") != isAuto {
+				t.Errorf("%s: want %t:\n%s", path, isAuto, page)
+			}
+		}
+	}
+}
