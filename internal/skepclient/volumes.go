@@ -83,14 +83,17 @@ func (c *Client) FailOverStack(ctx context.Context, stack string) (used []volume
 	return used, err
 }
 
-// ExportVolumes waits for a snapshot of one or more volumes, and returns it as a tar archive that the caller closes.
-func (c *Client) ExportVolumes(ctx context.Context, names []string) (about volumestatus.Export, _ io.ReadCloser, _ error) {
-	resp, err := c.open(ctx, post(volumePath(names[0])+volumestatus.ExportSuffix, url.Values{"with": names[1:]}, nil))
+// ExportVolumes waits for a snapshot of some volumes, and returns a tar archive that the caller closes. node is optional.
+func (c *Client) ExportVolumes(ctx context.Context, names []string, node string) (about volumestatus.Export, _ io.ReadCloser, _ error) {
+	resp, err := c.open(ctx, post(volumePath(names[0])+volumestatus.ExportSuffix, url.Values{"with": names[1:], "node": {node}}, nil))
 	if err != nil {
 		return about, nil, err
 	}
 	if err := json.Unmarshal([]byte(resp.header.Get(volumestatus.ExportHeader)), &about); err != nil {
 		return about, nil, errors.Join(fmt.Errorf("read the manager's response: %w", err), resp.Close())
+	}
+	if node != "" && node != about.Node.ID && node != about.Node.Hostname {
+		return about, nil, errors.Join(errors.New("this manager exports only current copies; upgrade it first"), resp.Close())
 	}
 	return about, resp, nil
 }

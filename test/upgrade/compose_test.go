@@ -137,7 +137,12 @@ func TestUpgrade_anUnchangedFileRestartsNothingAndBothClientsWork(t *testing.T) 
 		}
 	}
 	redeploy("with only a new client")
-	for _, n := range s.leaderLast(t) {
+	s.checkOnlyCurrentExport(t)
+	order := s.leaderLast(t)
+	for i, n := range order {
+		if i == len(order)-1 {
+			s.checkFailoverRefused(t, n, order[0])
+		}
 		replace(t, n.Process, s.new)
 		labtest.Eventually(t, waitTimeout, func() error {
 			_, err := s.tryDocker(n.host, "exec", "shop_db.1", "tiny", "echo")
@@ -146,6 +151,7 @@ func TestUpgrade_anUnchangedFileRestartsNothingAndBothClientsWork(t *testing.T) 
 		s.waitForStandbys(t, 1)
 	}
 	s.checkUpgradedProject(t)
+	s.docker(t, s.nodes[0].host, "service", "update", "--detach", "--label-add", "skep.failover=auto", "site_db")
 	redeploy("after the upgrade")
 	s.docker(t, s.nodes[0].host, "stack", "rm", "site")
 	s.removeStack(t, "shop")

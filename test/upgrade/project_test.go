@@ -112,3 +112,29 @@ func (s *swarm) checkUpgradedProject(t *testing.T) {
 	labtest.Eventually(t, waitTimeout, s.checkUnpinned)
 	s.waitForStandbys(t, 2)
 }
+
+// checkFailoverRefused asks for an automatic failover while the leader is the only manager of the released version.
+func (s *swarm) checkFailoverRefused(t *testing.T, leader, upgraded *node) {
+	t.Helper()
+	_, err := s.tryDocker(upgraded.host, "service", "update", "--detach", "--label-add", "skep.failover=auto", "site_db")
+	wantRefusal(t, err, "does not support the label skep.failover=auto")
+	const file = `services: {db: {image: "tiny:1", deploy: {labels: {skep.standby: 1m, skep.failover: auto}}}}`
+	for _, n := range []*node{leader, upgraded} {
+		_, err := s.trySkep(n.Name, "sh", "-c", `echo "$0" | "$1" deploy --host "$2" -f - auto`, file, s.new, n.host)
+		wantRefusal(t, err, "too old for an automatic failover")
+	}
+}
+
+// checkOnlyCurrentExport asks a released manager for the copy of a node that is not the home.
+func (s *swarm) checkOnlyCurrentExport(t *testing.T) {
+	t.Helper()
+	_, err := s.trySkep(s.nodes[0].Name, s.new, "volume", "export", "--host", s.nodes[0].host, s.nodes[1].Name+"/site_db")
+	wantRefusal(t, err, "exports only current copies")
+}
+
+func wantRefusal(t *testing.T, err error, phrase string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), phrase) {
+		t.Fatalf("got %v, want %q", err, phrase)
+	}
+}

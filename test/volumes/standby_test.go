@@ -252,6 +252,7 @@ func TestImport_isWholeOrNothing(t *testing.T) {
 	s.waitForStandby(t, "data", s.n3, time.Now())
 	refused(fmt.Sprintf("skep volume export data | { head -c 1; kill -9 %d; cat; } >/dev/null", s.daemonPID(t, s.n2)), "broken off")
 	s.powerOff(t, s.n2)
+	must(t, os.WriteFile(filepath.Join(s.n2.volumeDir("data"), "late"), []byte("last order"), 0o644))
 	s.waitForReason(t, "db", "skep volume failover", "skep volume import", "skep volume give-up")
 	s.skepVolume(t, "failover", uploads)
 	s.waitForFile(t, "/data/note", note)
@@ -259,6 +260,37 @@ func TestImport_isWholeOrNothing(t *testing.T) {
 	s.boot(t, s.n2)
 	s.waitForNode(t, s.n2, "ready")
 	s.waitForCopies(t, "data", "n3 current", "n2 given-up")
+	step(t, "of the writes that were given up", func(t *testing.T) { s.testKeptWrites(t, uploads, older) })
 	s.docker(t, "service", "rm", "db")
 	step(t, "of a stack", s.testStackCommands)
+}
+
+// testKeptWrites runs the commands that the doctor prints when n2 returns after a failover. renamed is a volume there.
+func (s *swarm) testKeptWrites(t *testing.T, uploads, renamed string) {
+	dir, remedy := t.TempDir(), regexp.MustCompile(`(skep volume export --node .*?)\. Then run docker (volume rm [^.,]*)`)
+	printed := func() []string {
+		return remedy.FindStringSubmatch(strings.Join(strings.Fields(s.shell(t, dir, "skep doctor || true")), " "))
+	}
+	var commands []string
+	eventually(t, func() error {
+		commands = printed()
+		return contains(fmt.Sprint(commands), "n2/data")
+	})
+	s.waitForEngine(t, s.n2)
+	s.docker(t, pruneVolumes()...)
+	must(t, contains(s.shell(t, dir, commands[1]+"; tar -xOf older.tar --wildcards '*/late'"), "last order"))
+	must(t, contains(s.shell(t, dir, "skep volume export n2/$1 | tar -xO ./note", renamed), "later"))
+	file := uploads + ".older-20270101-093502"
+	s.shellOn(t, s.n2, "mkdir -p $1; echo draft >$1/file; echo keys >$2", uploads, file)
+	must(t, contains(s.shell(t, dir, "skep volume export --node n2 $1 $2 | tar -xO", uploads, file), "draft", "keys"))
+	for args, want := range map[string]string{"n2/data n3/data": "without a node", "n9/data": "no node has", "n2/typo": "typo"} {
+		must(t, contains(s.shell(t, dir, "! skep volume export $1 2>&1", args), want))
+	}
+	s.shell(t, dir, `! cmp "$1" "$2"`, filepath.Join(s.n2.volumeDir("data"), "../skep-token"), waitForToken(t, s.n3, "data"))
+	s.waitForCopies(t, "data", "n3 current", "n2 given-up")
+
+	s.docker(t, strings.Fields(commands[2])...)
+	s.docker(t, "volume", "rm", "n2/"+renamed)
+	s.waitForCopies(t, "data", "n3 current")
+	s.waitForFile(t, "/data/note", note)
 }

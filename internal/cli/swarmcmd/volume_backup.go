@@ -1,6 +1,7 @@
 package swarmcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ import (
 )
 
 func newVolumeExportCommand() *cobra.Command {
-	var output, stack string
+	var output, node, stack string
 	cmd := command.WithClient(&cobra.Command{
 		Use:   "export [flags] VOLUME...",
 		Short: "Write a consistent copy of a volume as a tar archive",
@@ -33,13 +34,22 @@ Its service keeps running, and is frozen for a moment. The archive has what a po
 that moment would have left. Several volumes of one node are copied at the same moment,
 each into a directory of its name. VOLUME may be the path of a directory that has a home.
 With --stack, the archive has all data of a stack, which must be on one node.
+With --node, or as NODE/VOLUME, it has the copies of that node, also older ones.
 
 If the export breaks off, the exit status is 1, and an existing --output stays as it was.`,
 		Example: `  skep volume export -o shop_data.tar shop_data
   skep volume export --stack shop -o shop.tar
   skep volume export shop_data shop_wal | gzip >shop.tar.gz`,
-		Args: cobra.MatchAll(cobra.MinimumNArgs(1), allVolumes),
+		Args: cobra.MinimumNArgs(1),
 	}, func(cmd *cobra.Command, manager *skepclient.Client, names []string) (err error) {
+		for i, ref := range names {
+			if on, name, _ := strings.Cut(ref, "/"); strings.Trim(on, ".") != "" && name != "" && on == cmp.Or(node, on) {
+				node, names[i] = on, name
+			}
+		}
+		if err := allVolumes(cmd, names); err != nil {
+			return err
+		}
 		if output == "-" {
 			output = ""
 		}
@@ -54,14 +64,15 @@ If the export breaks off, the exit status is 1, and an existing --output stays a
 				return err
 			}
 		}
-		return exportTar(cmd, manager, names, output)
+		return exportTar(cmd, manager, names, node, output)
 	})
 	cmd.Flags().StringVarP(&output, "output", "o", "", "write to this `FILE` instead of the standard output")
+	cmd.Flags().StringVar(&node, "node", "", "export the copies on this `NODE` instead of the current ones")
 	return withStack(cmd, &stack)
 }
 
 // exportTar writes an archive to the standard output, or to path. It reports success only once that file is on disk.
-func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, path string) (err error) {
+func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, node, path string) (err error) {
 	progress := volumetext.NewProgress(cmd.ErrOrStderr())
 	defer progress.ClearBar()
 	var export volumestatus.Export
@@ -69,7 +80,7 @@ func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, p
 	write := func(out io.Writer) (err error) {
 		progress.ShowWait("Taking a snapshot")
 		var tar io.ReadCloser
-		export, tar, err = manager.ExportVolumes(cmd.Context(), names)
+		export, tar, err = manager.ExportVolumes(cmd.Context(), names, node)
 		if err != nil {
 			return err
 		}
@@ -91,7 +102,7 @@ func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, p
 	}
 	progress.Printf("Exported %s from %s: %s. Writers were frozen for %s.", strings.Join(names, ", "), export.Node,
 		volumetext.Size(size), export.Frozen.Round(time.Millisecond))
-	if export.Omitted > 0 {
+	if export.Omitted > 0 && node == "" {
 		progress.Printf("Warning: its services or their stack have other volumes too. If the data belongs together, " +
 			"name them all in one export, or use --stack.")
 	}

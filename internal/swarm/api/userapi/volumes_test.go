@@ -63,6 +63,9 @@ func TestBackups_areOnlyOfVolumesThatADeployerMayMount(t *testing.T) {
 		}
 	}
 	m.refused(deployer(), "POST /skep/volumes/shop_data/export?with=bank_data", "", 403, "bank_data")
+	for name, status := range map[string]int{"shop_data": 404, "bank_data": 403, "/srv/shop_data": 403, "n2/bank_data": 403} {
+		m.refused(deployer(), "POST /skep/volumes/"+name+".older-20270101-093502/export?node=n2", "", status, "")
+	}
 	m.refused(deployer(), "POST /skep/volumes/shop_shared/failover", "", 403, "outside your stacks")
 	m.refused(deployer(), "PUT /skep/volumes/shop_data/import?with=bank_data", "", 403, "bank_data")
 	m.refused(deployer(), "GET /skep/stacks/shop/volumes", "", 404, "") // allowed

@@ -31,7 +31,7 @@ func (s Router) export(w http.ResponseWriter, r *http.Request, vars map[string]s
 	if len(names) > maxExported {
 		return dockerapi.Invalid("an archive can have at most %d volumes", maxExported)
 	}
-	view, first, tokens, err := s.sources(r.Context(), names)
+	view, first, tokens, err := s.sources(r.Context(), names, r.URL.Query().Get("node"))
 	if err != nil {
 		return err
 	}
@@ -63,16 +63,18 @@ func (s Router) export(w http.ResponseWriter, r *http.Request, vars map[string]s
 	return nil
 }
 
-// sources returns the record of the first of some volumes, and the tokens of all. They must be on one node.
+// sources returns the record of the first of some volumes, and the tokens of all. They must be on one node. node may be empty.
 func (s Router) sources(
-	ctx context.Context, names []string,
+	ctx context.Context, names []string, node string,
 ) (view *store.View, first *localvolume.Record, tokens map[string]string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	tokens = map[string]string{}
 	for _, name := range names {
 		var r *localvolume.Record
-		if view, r, err = s.settledRecord(ctx, path.Clean(name)); err == nil {
+		if node != "" {
+			view, r, err = s.copyOn(ctx, node, path.Clean(name))
+		} else if view, r, err = s.settledRecord(ctx, path.Clean(name)); err == nil {
 			err = s.findUntracked(ctx, view, r)
 		}
 		switch first = cmp.Or(first, r); {
@@ -90,6 +92,16 @@ func (s Router) sources(
 		tokens[r.Name] = r.Token
 	}
 	return view, first, tokens, nil
+}
+
+// copyOn describes what a node has under a name, current or not. It has no token, so that the node checks none.
+func (s Router) copyOn(ctx context.Context, node, name string) (*store.View, *localvolume.Record, error) {
+	view, err := s.view(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	n, err := volumes.FindNode(view, node)
+	return view, &localvolume.Record{Name: name, Node: localvolume.NodeOf(n)}, err
 }
 
 // findUntracked sets the node of a named volume without a home to the one that has data in it, if one does.

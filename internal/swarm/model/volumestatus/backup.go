@@ -8,8 +8,8 @@ import (
 
 // These follow the route of a volume.
 const (
-	// ExportSuffix takes a POST, and returns a tar archive. Each parameter "with" adds a volume of the same node. The
-	// header ExportHeader has an [Export] in JSON. If the export breaks off, so does the connection.
+	// ExportSuffix takes a POST, and returns a tar archive. Each parameter "with" adds a volume of the same node, and "node"
+	// selects that node's copies. ExportHeader has an [Export] in JSON. If the export breaks off, so does the connection.
 	ExportSuffix = "/export"
 	// ImportSuffix takes a PUT of a tar archive, and returns [Imported]. The parameter "node" chooses the new home.
 	// Each parameter "with" adds a volume. The parameters "from" are optional: they have the name in the archive for
