@@ -187,6 +187,12 @@ func LeasesFor(v *store.View, nodeID string) *skepv1.LeasesResponse {
 			answer.Moving = answer.Moving || slices.ContainsFunc(l.Volumes, isMoving)
 		}
 	}
+	// A node without leases starts tasks unasked. A former home must not: it may still have one from before the failover.
+	for _, f := range Failovers(v) {
+		if f.From.ID == nodeID && len(f.Copies) > 0 {
+			answer.Witnessed = append(answer.Witnessed, &skepv1.Lease{Id: f.ID, PeerId: f.To.ID, Valid: false})
+		}
+	}
 	answer.FreeTaskIds = slices.Sorted(maps.Keys(free))
 	return answer
 }
