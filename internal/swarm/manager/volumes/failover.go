@@ -106,8 +106,11 @@ func CheckAutomatic(v *store.View, l *localvolume.Lease) (*localvolume.Standby, 
 		if !l.LastContact.IsZero() && p.isOverdue(s.Time, l.LastContact) {
 			return nil, unmet("the copy was stale, %s old, when %s was lost", l.LastContact.Sub(s.Time).Round(time.Second), l.Home)
 		}
-		for name := range p.Tokens() {
-			if s.Tokens[name] == "" {
+		for _, r := range p.Records {
+			// The home may have created a volume without reporting it. The tasks that also mount that one would wait for it.
+			isNeeded := !isOnlyReserved(r) && slices.ContainsFunc(l.Volumes, p.partOf(r).Has)
+			_, exists := p.Tokens()[r.Name]
+			if s.Tokens[r.Name] == "" && (exists || isNeeded) {
 				return nil, unmet("the copy lacks a part of the data")
 			}
 		}
