@@ -56,8 +56,13 @@ func (c Controller) Run(ctx context.Context) error {
 	defer cancel()
 	goroutines.Go(func() { c.followCopies(ctx) })
 	running := map[stage]context.CancelFunc{}
+	var planned *store.View
 	for backoff.Sleep(ctx, planInterval) == nil {
-		if changed, ended := plan(c.Store.View()); len(changed)+len(ended) > 0 {
+		if planned == c.Store.View() {
+			continue
+		}
+		planned = c.Store.View()
+		if changed, ended := plan(planned); len(changed)+len(ended) > 0 {
 			if err := c.Store.Update(ctx, applyPlan); err != nil {
 				return err
 			}
