@@ -105,7 +105,7 @@ func (s *storage) onCommit(view *store.View, c *store.Commit) {
 	for _, change := range changes {
 		s.onRecordChange(change.action, change.was, change.now)
 	}
-	if len(changes) > 0 {
+	if len(changes) > 0 && s.site == nil { // a site also gets new data while its home is away
 		s.checkStacks(view)
 	}
 	for _, t := range assigned {

@@ -20,6 +20,7 @@ import (
 type storage struct {
 	rules   *invariants
 	network *network
+	site    *site // nil in lives without automatic failovers
 
 	mu             sync.Mutex // guards the fields below, all disks, and the caches of all volumeEngines
 	rng            *rand.Rand
@@ -50,6 +51,8 @@ type disk struct {
 	unmounted map[string]volumeCopy
 	staged    map[string]*stagedCopy
 	standbys  map[string]*standbyCopy // by ID
+	// failsRounds is set while no standby gets the data of this disk.
+	failsRounds bool
 }
 
 // volumeCopy is a volume on one machine.
@@ -133,7 +136,7 @@ func (s *storage) stopFaults() {
 	defer s.mu.Unlock()
 	s.faulty = false
 	for _, d := range s.disks {
-		d.full = false
+		d.full, d.failsRounds = false, false
 	}
 }
 

@@ -56,6 +56,28 @@
 //
 //	make simulate ARGS='-test.run TestStacks -first 1000 -stack-lives 300'
 //
+// # Automatic failovers
+//
+// In other lives, a stack has skep.failover=auto. Nodes run the real lease.Keeper, with fences that close without it, and
+// the leader runs the failover controller. Once a second, clients write to each task that has started and has no closed
+// fence, on whichever side of a cut. A life has two episodes: a single fault with a known result, or several faults that
+// are aimed at the states of a lease, the phases of a move, a start or a deploy. The rules are those of
+// docs/design/failover.md:
+//
+//  1. No task can serve data that has its home elsewhere, unless a user has failed over without a held lease.
+//  2. No client misses an answer because of an election, a restart of skep or a cut of up to 20 seconds, the loss of the
+//     standby, or the loss of the managers by both nodes. A home that was not replaced goes on with the same tasks.
+//  3. A drain or a shutdown loses no write, and interrupts for at most 15 seconds.
+//  4. The leader switches to no copy that is stale or damaged, or that lacks a volume to which its tasks have written.
+//  5. Each acknowledged write ends up in the current data, or in a copy that the record of a failover names.
+//
+// The loss of the home interrupts for at most 90 seconds. After each episode, all data gets a held lease again.
+//
+// All clocks run at one rate, and managers have machines of their own. A skep that hangs is cut off and changes no
+// fence, but its timers go on.
+//
+//	make simulate ARGS='-test.run TestFailover -first 1000 -failover-lives 300'
+//
 // # Invariants
 //
 // In each slot of a service (for global services: on each node), one container runs at a time.

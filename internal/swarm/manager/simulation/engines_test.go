@@ -83,7 +83,7 @@ func (e *volumeEngines) restart() {
 // reaches reports whether a request to a node would be answered now. e.mu is held, also in readLater and read.
 func (e *volumeEngines) reaches(node string) bool {
 	d := e.disks[node]
-	return d != nil && d.online && d.engine.answers() == nil && e.network.connected(node, e.manager)
+	return d != nil && d.online && d.engine.answers() == nil && e.network.mayCall(e.manager, node)
 }
 
 func (e *volumeEngines) readLater(node string) {

@@ -400,6 +400,9 @@ func (w *simulatedSwarm) cutPower(n *node) {
 	w.transcript.logf("%s is switched off", n.id)
 	n.stopAgent()
 	n.engine.killAll()
+	if n.fenced != nil {
+		n.fenced.clearRunDir()
+	}
 }
 
 func (w *simulatedSwarm) availability() {

@@ -21,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/roles"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/failovercontroller"
 	"github.com/skep/skep/internal/swarm/manager/volumes/standbycontroller"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumecontroller"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -111,6 +112,10 @@ func (m *manager) lead(r *raftLog) {
 		"standbys":  standbycontroller.Controller{Store: m.store, Engines: m.engines, Logger: m.log}.Run,
 	} {
 		m.working.Go(func() { m.runWithRetry(ctx, what, run) })
+	}
+	if m.engines.site != nil {
+		failovers := failovercontroller.Controller{Store: m.store, Engines: m.engines, Logger: m.log}
+		m.working.Go(func() { m.runWithRetry(ctx, "failovers", failovers.Run) })
 	}
 }
 

@@ -32,15 +32,16 @@ const (
 type network struct {
 	assignments atomic.Int64 // messages that managers have sent in streams of assignments
 
-	mu    sync.Mutex // guards the fields below
-	rng   *rand.Rand
-	delay time.Duration // the longest time that a message takes
-	cut   map[[2]string]bool
-	lines []*connection // in a map, their order would depend on their addresses
+	mu      sync.Mutex // guards the fields below
+	rng     *rand.Rand
+	delay   time.Duration // the longest time that a message takes
+	cut     map[[2]string]bool
+	blocked map[[2]string]bool // the first machine cannot call the second
+	lines   []*connection      // in a map, their order would depend on their addresses
 }
 
 func newNetwork(rng *rand.Rand) *network {
-	return &network{rng: rng, delay: usualLatency, cut: map[[2]string]bool{}}
+	return &network{rng: rng, delay: usualLatency, cut: map[[2]string]bool{}, blocked: map[[2]string]bool{}}
 }
 
 // connected reports whether two machines can communicate.
@@ -63,11 +64,27 @@ func (n *network) partition(a, b string, cut bool) {
 	}
 }
 
+// block drops the calls of one machine to another, but not those in the other direction.
+func (n *network) block(from, to string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.blocked[[2]string{from, to}] = true
+	n.kill(func(l *connection) bool { return l.node == from && l.to == to }, false)
+}
+
+// mayCall reports whether the calls of one machine reach another.
+func (n *network) mayCall(from, to string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.open(from, to) && !n.blocked[[2]string{from, to}]
+}
+
 // heal removes all partitions and delays.
 func (n *network) heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.cut)
+	clear(n.blocked)
 	n.delay = usualLatency
 }
 
@@ -137,7 +154,7 @@ func (n *network) dial(node, manager string, via func() (servers, string, <-chan
 	l.serving, l.hangUp = context.WithCancel(context.Background())
 	n.mu.Lock()
 	n.lines = append(n.lines, l)
-	l.silent = !n.open(node, manager)
+	l.silent = !n.open(node, manager) || n.blocked[[2]string{node, manager}]
 	n.mu.Unlock()
 	// The interceptors never call the next handler, so no real connection is made.
 	conn, err := grpc.NewClient("passthrough:///"+manager, grpc.WithTransportCredentials(insecure.NewCredentials()),

@@ -291,6 +291,7 @@ type node struct {
 	id       string
 	hostname string
 	engine   *engine
+	fenced   *fencedEngine // nil in lives without automatic failovers
 	swarm    *simulatedSwarm
 	rng      *rand.Rand // used only by the agent
 	dir      string     // "" if the agent stores nothing
@@ -307,13 +308,19 @@ func (n *node) startAgent() {
 	if n.stop != nil {
 		return
 	}
-	a := agent.New(agent.Config{
+	cfg := agent.Config{
 		Connect:  n.connect,
 		Describe: func(context.Context) (*swarmv1.NodeDescription, error) { return describe(n.hostname), nil },
 		Messages: func(*swarmv1.SessionMessage) {},
 		Executor: n.engine, Dir: n.dir, Logger: n.log,
-	})
+	}
 	ctx, cancel := context.WithCancel(context.Background())
+	if n.fenced != nil {
+		cfg.Executor = n.fenced
+		keeper := n.fenced.newKeeper(ctx)
+		n.running.Go(func() { keeper.Run(ctx) })
+	}
+	a := agent.New(cfg)
 	n.stop, n.agent = cancel, a
 	n.swarm.storage.setOnline(n.id, true)
 	n.running.Go(func() {
@@ -350,7 +357,7 @@ func describe(id string) *swarmv1.NodeDescription {
 			{Type: "Engine API", Name: "full"}, {Type: "Network", Name: "skep"}, {Type: "Network", Name: "bridge"}, {Type: "Network", Name: "host"}, {Type: "Log", Name: "json-file"},
 			{Type: "Service label", Name: skeplabel.Run}, {Type: "Volume moves", Name: "skep"},
 			{Type: "Task socket", Name: skeplabel.SocketCluster}, {Type: "Service label", Name: skeplabel.Compose},
-			{Type: "Service label", Name: skeplabel.Data},
+			{Type: "Service label", Name: skeplabel.Data}, {Type: "Service label", Name: skeplabel.Failover},
 		}},
 	}
 }

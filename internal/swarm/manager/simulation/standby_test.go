@@ -1,10 +1,11 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -14,8 +15,9 @@ import (
 
 // standbyCopy is the result of one round.
 type standbyCopy struct {
-	time time.Time
-	data map[string]*write // by volume
+	time      time.Time
+	data      map[string]*write // by volume
+	isDamaged bool
 }
 
 const (
@@ -25,7 +27,11 @@ const (
 
 func (e *volumeEngines) RenewStandby(ctx context.Context, s *localvolume.Standby, home string) (localvolume.RoundCost, error) {
 	id, tokens, round := s.ID, maps.Clone(s.Tokens), &standbyCopy{time: s.Time, data: map[string]*write{}}
+	stopped := s.Stopped
 	_, err := call(ctx, e, home, 0, func(d *disk) (any, error) {
+		if d.failsRounds || slices.ContainsFunc(stopped, d.inUse) {
+			return nil, fmt.Errorf("%s cannot read the data, or still uses it", home)
+		}
 		for name, token := range tokens {
 			if d.volumes[name].token != token {
 				return nil, fmt.Errorf("volume %s has vanished from %s", name, home)
@@ -50,23 +56,45 @@ func (e *volumeEngines) RenewStandby(ctx context.Context, s *localvolume.Standby
 }
 
 func (e *volumeEngines) InstallStandby(ctx context.Context, s *localvolume.Standby, asOlder bool) (time.Time, error) {
-	id, node, names := s.ID, s.Node.ID, s.Volumes()
+	id, node, names, replaces := s.ID, s.Node.ID, s.Volumes(), s.Replaces
 	return call(ctx, e, node, 0, func(d *disk) (time.Time, error) {
 		if asOlder {
 			return time.Time{}, nil
 		}
 		round := d.standbys[id]
 		for _, name := range names {
-			if !round.has(name) || d.inUse(name) {
-				return time.Time{}, fmt.Errorf("%s has no copy of %s, or uses that volume", node, name)
+			if !round.has(name) || round.isDamaged || d.inUse(name) {
+				return time.Time{}, fmt.Errorf("%s has no sound copy of %s, or uses that volume", node, name)
 			}
 		}
 		for _, name := range names {
-			d.volumes[name] = volumeCopy{data: round.data[name], changed: time.Now(), round: round}
+			e.replace(node, name, round, replaces[name])
 		}
 		e.announce(node)
 		return round.time, nil
 	})
+}
+
+// replace installs a volume from a round. Former data gets another name unless it is expendable. s.mu is held.
+func (s *storage) replace(node, name string, round *standbyCopy, former localvolume.Former) {
+	d := s.disks[node]
+	old, olderName := d.volumes[name], localvolume.OlderName
+	next := volumeCopy{data: round.data[name], token: old.token, changed: time.Now(), round: round}
+	if localvolume.IsDirectory(name) {
+		next.token, olderName = "", localvolume.OlderPath
+	}
+	s.rules.transcript.logf("%s on %s gets %v from its standby, in place of %v", name, node, next.data, old.data)
+	if old.data == nil || old.changed.UnixNano() == former.Expendable {
+		s.checkInstall(node, name, next.data)
+	} else {
+		at := cmp.Or(former.Since, old.changed)
+		for d.has(olderName(name, at)) {
+			at = at.Add(time.Second)
+		}
+		d.volumes[olderName(name, at)] = volumeCopy{data: old.data, changed: old.changed}
+		s.counts["copies that were set aside"]++
+	}
+	d.volumes[name] = next
 }
 
 func (e *volumeEngines) RemoveStandby(ctx context.Context, s *localvolume.Standby) error {
@@ -83,8 +111,6 @@ func (e *volumeEngines) RemoveStandby(ctx context.Context, s *localvolume.Standb
 	})
 	return err
 }
-
-func (e *volumeEngines) ReadLeases(context.Context, string) error { return errors.ErrUnsupported }
 
 func (c *standbyCopy) has(volume string) (found bool) {
 	if c != nil {
@@ -119,6 +145,9 @@ func (s *storage) checkFailovers(changes []recordChange) {
 		}
 		round = installed.round
 		s.settle(r.Name, r.Node.ID)
+		if s.site != nil {
+			s.site.onFailover(r.Name, was.Node.ID, round)
+		}
 		s.counts[failedOver]++
 		if r.Target != "" {
 			s.counts[failedOverAnonymous]++

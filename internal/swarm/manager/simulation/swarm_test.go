@@ -63,8 +63,9 @@ func newRNG(seed uint64, what string) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, n))
 }
 
-// newSimulatedSwarm creates three managers, one of which leads, and some nodes. dir creates a folder.
-func newSimulatedSwarm(seed uint64, dir func() string) *simulatedSwarm {
+// newSimulatedSwarm creates three managers, one of which leads, and some nodes. dir creates a folder. The options
+// are called before anything runs.
+func newSimulatedSwarm(seed uint64, dir func() string, options ...func(*simulatedSwarm)) *simulatedSwarm {
 	t := &transcript{began: time.Now()}
 	w := &simulatedSwarm{rng: newRNG(seed, "fate"), transcript: t, rules: newInvariants(t), network: newNetwork(newRNG(seed, "network"))}
 	w.log = newRaftLog(newRNG(seed, "log"), w.rules.onCommit)
@@ -92,6 +93,9 @@ func newSimulatedSwarm(seed uint64, dir func() string) *simulatedSwarm {
 	for i := range minNodes + w.rng.IntN(6) {
 		id := fmt.Sprintf("n%d", i+1)
 		w.nodes = append(w.nodes, w.machine(id, id, writes))
+	}
+	for _, option := range options {
+		option(w)
 	}
 	first := w.managers[w.rng.IntN(len(w.managers))]
 	first.lead(w.log)

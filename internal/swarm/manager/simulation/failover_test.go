@@ -1,0 +1,278 @@
+package simulation
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+	"github.com/skep/skep/internal/testing/longtest"
+	"github.com/skep/skep/internal/testing/repeatable"
+)
+
+var failoverLives = flag.Uint64("failover-lives", 0, "live this many lives with automatic failovers, from the seed -first on")
+
+const (
+	siteStack = "blog"
+	// maxOutage is the longest outage after the loss of a home, and maxInterruption that of a planned stop. A simulated
+	// container may take 10 seconds to stop.
+	maxOutage, maxInterruption = 90 * time.Second, 15 * time.Second
+	// shortFault is the length of an upgrade of skep, or of a short cut.
+	shortFault = 20 * time.Second
+)
+
+func TestFailover_keepsItsRules(t *testing.T) {
+	if testing.Short() {
+		t.Skip("left out with -short")
+	}
+	first, count := cmp.Or(*firstSeed, longtest.Seed()), uint64(70)
+	if longtest.Enabled() {
+		count = 5000
+	}
+	failures, counts := 0, map[string]int{}
+	for seed := first; seed < first+cmp.Or(*failoverLives, count) && failures < maxViolations; seed++ {
+		result := simulateFailovers(t, seed)
+		for what, n := range result.counts {
+			counts[what] += n
+		}
+		if len(result.breaches) > 0 {
+			failures++
+			path := filepath.Join(os.TempDir(), fmt.Sprintf("skep-simulation-failover-%d.txt", seed))
+			if err := os.WriteFile(path, []byte(result.transcript), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			t.Errorf("-first %d -failover-lives 1: %s\nthe transcript is in %s", seed, result.breaches[0], path)
+		}
+	}
+	for _, what := range slices.Sorted(maps.Keys(counts)) {
+		t.Logf("%7d %s", counts[what], what)
+	}
+	for _, what := range []string{switched, vouched, reopened, "automatic moves finished"} {
+		if counts[what] == 0 && *failoverLives == 0 {
+			t.Errorf("there were no %s", what)
+		}
+	}
+}
+
+func simulateFailovers(t *testing.T, seed uint64) (result outcome) {
+	defer repeatable.Start(t, seed)()
+	synctest.Test(t, func(t *testing.T) {
+		w := newFailoverSwarm(seed, t.TempDir)
+		ctx, cancel := context.WithCancel(t.Context())
+		var clients sync.WaitGroup
+		clients.Go(func() { w.site.runClients(ctx) })
+		w.await(w.unfinished)
+		for range pick(w.simulatedSwarm, 1, 1, 2) {
+			w.addService()
+		}
+		for episode := 0; w.settle() && episode < 2; episode++ {
+			time.Sleep(w.upTo(10 * time.Second))
+			w.oneOf(w.harmlessFault, w.singleLoss, w.plannedStop, w.badCopy,
+				w.disturbFailover, w.disturbFailover, w.disturbPlannedStop, w.disturbNewLease, w.disturbDeploy, w.randomFaults)
+		}
+		w.await(w.site.untold)
+		cancel()
+		clients.Wait()
+		w.stop()
+		result = outcome{breaches: w.rules.breaches, counts: w.storage.counts}
+		if len(result.breaches) > 0 {
+			result.transcript = w.transcript.String()
+		}
+	})
+	return result
+}
+
+// failoverSwarm is a swarm with one stack that fails over by itself. Its life is a series of episodes.
+type failoverSwarm struct {
+	*simulatedSwarm
+
+	site          *site
+	home, witness *node // at the start of the episode
+}
+
+func newFailoverSwarm(seed uint64, dir func() string) *failoverSwarm {
+	s := &site{
+		engines: map[string]*fencedEngine{}, acknowledged: map[string][]*write{},
+		withData: map[string]bool{}, unprotected: map[string]bool{},
+	}
+	w := newSimulatedSwarm(seed, dir, func(w *simulatedSwarm) {
+		s.storage, w.storage.site = w.storage, s
+		w.nodes = w.nodes[:minNodes]
+		maps.DeleteFunc(s.disks, func(id string, _ *disk) bool { return w.nodeByID(id) == nil })
+		runDir := dir()
+		for _, n := range w.nodes {
+			n.fenced = &fencedEngine{
+				engine: n.engine, swarm: w, site: s, file: filepath.Join(runDir, n.id),
+				fences: map[string]time.Time{}, admitted: map[string]bool{},
+			}
+			s.engines[n.id] = n.fenced
+		}
+	})
+	return &failoverSwarm{simulatedSwarm: w, site: s}
+}
+
+func (w *failoverSwarm) oneOf(events ...func()) { pick(w.simulatedSwarm, events...)() }
+
+// settle ends all faults, and reports whether the site then becomes ready for the next episode. It does not if
+// a deploy has given it a second home.
+func (w *failoverSwarm) settle() bool {
+	w.setUnreliable(false)
+	w.bringBack()
+	w.stopFaults()
+	w.setFailover(skeplabel.FailoverAuto)
+	repaired := time.Now()
+	why := w.until(5*time.Minute, func(view *store.View) string {
+		if why := w.site.unserved(view); why != "" {
+			return why
+		}
+		return w.unprotected(view, repaired)
+	})
+	if why != "" {
+		w.rules.violation("the site does not recover: %s", why)
+		return false
+	}
+	l := volumes.Leases(w.rules.truth())[0]
+	w.home, w.witness = w.nodeByID(l.Home.ID), w.nodeByID(l.Witness.ID)
+	w.transcript.logf("the site is protected: its home is %s, and its standby on %s", w.home.id, w.witness.id)
+	return len(l.Volumes) == len(placedOf(w.rules.truth(), siteStack))
+}
+
+// unprotected returns "" if all data has a held lease, and its fences and its copy have been renewed since some time.
+func (w *failoverSwarm) unprotected(view *store.View, since time.Time) (why string) {
+	for n := range view.Nodes.All() {
+		if n.GetStatus().GetState() != swarmv1.NodeStatus_READY || !tasks.NodeKeepsTasks(n) {
+			return n.GetId() + " is not ready"
+		}
+	}
+	for t := range view.Tasks.All() {
+		if !tasks.Ended(t) && !tasks.Serves(t) && (tasks.Wanted(t) || tasks.Occupies(t)) {
+			return taskName(t) + " starts or stops"
+		}
+	}
+	for _, r := range placedOf(view, siteStack) {
+		l := volumes.LeaseOf(view, r.Name)
+		if l == nil || l.State != localvolume.Held || l.Home.ID != r.Node.ID || r.Move != nil {
+			return r.Name + " has no held lease"
+		}
+		if s := volumes.StandbyOf(view, r.Name); s == nil || s.ID != l.Standby || s.Time.Before(since) {
+			return r.Name + " has no new copy"
+		}
+	}
+	w.site.locked(func() {
+		for _, e := range w.site.engines {
+			for _, t := range e.runs() {
+				if e.fences[t.GetId()].Before(since.Add(localvolume.LeaseTime)) {
+					why = taskName(t) + " has no renewed fence"
+				}
+			}
+		}
+	})
+	return why
+}
+
+// expect runs an episode, and checks its outage and whether it has given up writes.
+func (w *failoverSwarm) expect(what string, limit time.Duration, failsOver bool, episode func()) {
+	w.transcript.logf("episode: %s", what)
+	w.site.locked(func() { w.site.outage, w.site.failovers = 0, 0 })
+	episode()
+	w.site.locked(func() {
+		w.site.counts["episodes with "+what]++
+		if w.site.outage > limit || failsOver != (w.site.failovers > 0) {
+			w.rules.violation("%s has led to an outage of %v, and to %d failovers", what, w.site.outage, w.site.failovers)
+		}
+	})
+}
+
+// harmlessFault causes a fault that must not interrupt the site.
+func (w *failoverSwarm) harmlessFault() {
+	outlastLease := func() { time.Sleep(time.Minute + w.upTo(time.Minute)) }
+	upgrade := func() {
+		n := pick(w.simulatedSwarm, w.home, w.witness)
+		w.kill(n)
+		time.Sleep(w.upTo(shortFault))
+		n.startAgent()
+	}
+	w.expect("a harmless fault", 0, false, func() {
+		w.oneOf(
+			func() { w.elect(); upgrade(); w.elect() },
+			func() { w.cutAll(w.home); time.Sleep(w.upTo(shortFault)) },
+			func() { w.lose(w.witness); outlastLease() },
+			func() { w.withoutMajority(outlastLease) },
+			func() { w.withoutMajority(func() { upgrade(); outlastLease() }) },
+			func() { w.isolate(w.home); w.isolate(w.witness); outlastLease() },
+			func() { w.setFailover("manual"); time.Sleep(10 * time.Second); w.cutAll(w.home); outlastLease() },
+		)
+		w.settle()
+	})
+}
+
+// singleLoss takes the home away, which may also be the machine of the leader.
+func (w *failoverSwarm) singleLoss() {
+	target := w.witness
+	w.expect("the loss of the home", maxOutage, true, func() {
+		lost := time.Now()
+		w.lose(w.home)
+		w.oneOf(w.elect, func() {})
+		w.awaitServiceOn(target, maxOutage-time.Since(lost))
+	})
+	w.expect("the return of a former home", 0, false, func() { w.settle() })
+}
+
+// plannedStop drains the home, or shuts it down. checkMove notices a lost write.
+func (w *failoverSwarm) plannedStop() {
+	time.Sleep(time.Until(volumes.RetryAt(w.firstRecord(), time.Now()))) // a failed move holds back the next one
+	w.expect("a planned stop", maxInterruption, false, func() {
+		w.oneOf(w.drain, func() { w.shutDown(context.Background(), w.home); w.cutPower(w.home) })
+		w.awaitServiceOn(w.witness, time.Minute)
+	})
+}
+
+// badCopy takes the home away while its copy is stale or damaged. A home that has kept its power goes on with its tasks.
+func (w *failoverSwarm) badCopy() {
+	w.expect("a bad copy", time.Hour, false, func() {
+		w.failRounds()
+		w.oneOf(func() { time.Sleep(staleAfter + 5*time.Second) }, func() { time.Sleep(2 * time.Second); w.damageCopies() })
+		w.lose(w.home)
+		time.Sleep(maxOutage)
+		if l := volumes.LeaseOf(w.rules.truth(), w.firstRecord().Name); l == nil || l.Error == "" {
+			w.rules.violation("the lease does not say why there is no failover: %+v", l)
+		}
+		survivors := w.home.engine.Running()
+		w.settle()
+		for _, id := range survivors {
+			if !slices.Contains(w.home.engine.Running(), id) {
+				w.rules.violation("task %.5s was not replaced, and does not go on", id)
+			}
+		}
+	})
+}
+
+func (w *failoverSwarm) awaitServiceOn(n *node, limit time.Duration) {
+	why := w.until(limit-time.Second, func(view *store.View) string {
+		if len(n.engine.Running()) == 0 {
+			return "nothing runs there"
+		}
+		return w.site.unserved(view)
+	})
+	if why != "" {
+		w.rules.violation("the site is not back on %s in time: %s", n.id, why)
+	}
+}
+
+func (w *failoverSwarm) firstRecord() *localvolume.Record {
+	return placedOf(w.rules.truth(), siteStack)[0]
+}
