@@ -176,9 +176,10 @@ func (s *Server) FailOver(ctx context.Context, req *skepv1.FailOverRequest) (*sk
 	}
 	defer s.failovers.Delete(standby.ID)
 	found, err := volumes.InstallStandby(ctx, s.store, s.engines, standby, func(tx *store.Tx) error {
+		_, err := volumes.CheckFailover(tx.View, req.GetVolume()) // an automatic one may just have finished
 		l := volumes.LeaseOf(tx.View, req.GetVolume())
-		if l == nil {
-			return nil
+		if l == nil || err != nil {
+			return err
 		}
 		l.IsManual = true
 		return volumes.PutJSON(tx, localvolume.LeaseKind, l.ID, l)
