@@ -9,8 +9,13 @@ import (
 )
 
 // Dial opens a TCP connection from the lab's LAN. The host has no route to the machines' addresses.
-func (l *Lab) Dial(ctx context.Context, to netip.AddrPort) (conn net.Conn, err error) {
-	err = inNetns(l.netns(Hub), func() error {
+func (l *Lab) Dial(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+	return l.DialFrom(ctx, Hub, to)
+}
+
+// DialFrom opens a TCP connection from a machine, for a client on that side of a cut.
+func (l *Lab) DialFrom(ctx context.Context, machine string, to netip.AddrPort) (conn net.Conn, err error) {
+	err = inNetns(l.netns(machine), func() error {
 		conn, err = new(net.Dialer).DialContext(ctx, "tcp", to.String())
 		return err
 	})
