@@ -22,6 +22,7 @@ var (
 	seed       = flag.Uint64("seed", longtest.Seed(), "the seed of the run")
 	faultCount = flag.Int("faults", 8, "the least number of faults")
 	only       = flag.String("only", "", "a regular expression for the names of the faults to draw")
+	failovers  = flag.Bool("failovers", longtest.Enabled(), "force a failover after every third round, which takes minutes")
 	keep       = flag.Duration("keep", 0, "how long the lab stays after a failure, to look at it")
 )
 
@@ -34,6 +35,7 @@ func TestChaos(t *testing.T) {
 	labtest.Eventually(t, waitLimit, func() error { return s.checkServices(t.Context()) })
 	s.client = startClient(t, s.machines)
 	s.upgrade(t, random)
+	s.startLedger(t)
 	if oneOf(random, false, true) {
 		s.enableAutolock(t)
 	}
@@ -47,6 +49,10 @@ func TestChaos(t *testing.T) {
 		took := s.checkRecovery(t)
 		t.Logf("recovered after %.1f s", took.Seconds())
 		slowest = max(slowest, took)
+		if *failovers && round%3 == 1 {
+			s.loseLedgerHome(t, random)
+			s.checkRecovery(t)
+		}
 	}
 	for _, m := range s.machines {
 		labtest.Eventually(t, recoveryLimit, func() error { return s.checkDoctorIsClean(t.Context(), m) })

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lib/backoff"
 )
 
@@ -81,6 +82,11 @@ func (c *client) lost(ctx context.Context, through *machine) ([]string, error) {
 
 // request asks the service web through the published port of a machine, and returns the words of the answer.
 func request(ctx context.Context, through *machine, path string) ([]string, error) {
+	return requestFrom(ctx, lab.Hub, through, publishedPort, path)
+}
+
+// requestFrom is like request, for any port and a client on any machine.
+func requestFrom(ctx context.Context, from string, through *machine, port uint16, path string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://web"+path, nil)
@@ -88,7 +94,7 @@ func request(ctx context.Context, through *machine, path string) ([]string, erro
 		return nil, err
 	}
 	dial := func(context.Context, string, string) (net.Conn, error) {
-		return through.lab.Dial(ctx, netip.AddrPortFrom(through.address(), publishedPort))
+		return through.lab.DialFrom(ctx, from, netip.AddrPortFrom(through.address(), port))
 	}
 	resp, err := (&http.Transport{DisableKeepAlives: true, DialContext: dial}).RoundTrip(req)
 	if err != nil {

@@ -3,7 +3,11 @@
 // A run has rounds. In each, up to two operations and two faults overlap, and skep doctor must name the faults.
 // Then they end, and the swarm must recover without help: see checkRecovery for what that means, and
 // recoveryLimit for how long it may take. A human only unlocks managers, runs skep reconnect after all
-// addresses have changed, and restarts an engine that has lost its own firewall rules.
+// addresses have changed, restarts an engine that has lost its own firewall rules, and deletes the copies that
+// failovers have given up.
+//
+// A second stack, the ledger, has failover: auto. It must never have two writers, and may lose only what is newer than
+// its copy, in a failover that skep doctor tells of. Few faults outlast a lease, unless -failovers is set.
 //
 //	go test -timeout 3h ./test/chaos -v -seed 7 -faults 300
 //

@@ -27,6 +27,7 @@ func (s *swarm) checkRecovery(t *testing.T) time.Duration {
 	var lost []string
 	checks := []func(context.Context) error{
 		s.checkNodes, s.checkServices, s.checkJob, s.checkContainers, s.checkNetworks, s.checkTraffic,
+		func(context.Context) error { return s.checkLedger(t) },
 		func(ctx context.Context) error { return s.checkDoctorIsClean(ctx, s.manager()) },
 		func(ctx context.Context) (err error) {
 			lost, err = s.client.lost(ctx, s.manager())
@@ -129,7 +130,7 @@ func (s *swarm) checkJob(context.Context) error {
 // checkContainers checks that the engines run the tasks and the solos, and have no other containers than those
 // and the tasks' history.
 func (s *swarm) checkContainers(context.Context) error {
-	tasks, err := labtest.Tasks(s.manager().api, "shop_web", "shop_db", "shop_agent")
+	tasks, err := labtest.Tasks(s.manager().api, "shop_web", "shop_db", "shop_agent", ledgerService)
 	if err != nil {
 		return err
 	}
@@ -170,7 +171,7 @@ func (s *swarm) checkNetworks(context.Context) error {
 		if err := labtest.Get(m.Host(), "/networks", &networks); err != nil {
 			return err
 		}
-		allowed := []string{"bridge", "host", "none", "docker_gwbridge", "ingress", "shop_back"}
+		allowed := []string{"bridge", "host", "none", "docker_gwbridge", "ingress", "shop_back", "ledger_default"}
 		for _, n := range networks {
 			i := slices.Index(allowed, n.Name)
 			if i < 0 {

@@ -37,6 +37,7 @@ type swarm struct {
 	// solos maps the names of the containers with --restart always to their fixed addresses.
 	solos  map[string]string
 	client *client
+	ledger *ledger
 	// deployed is a time before the stack's creation, and runs has the iterations of its job seen since.
 	deployed time.Time
 	runs     map[uint64]bool

@@ -1,6 +1,7 @@
 // Command app is the program of the chaos test's containers.
 //
 //	app web                    serves HTTP on port 80
+//	app ledger                 is like web, and keeps entries in a file
 //	app check                  is the health check of web
 //	app once NAME PROGRAM...   runs a program, and reports in the journal if NAME runs elsewhere at the same time
 //	app job TASK               reports in the journal if that task has run before
@@ -37,6 +38,8 @@ func main() {
 	switch os.Args[1] {
 	case "web":
 		err = serve()
+	case "ledger":
+		err = serveLedger()
 	case "check":
 		err = fetch("127.0.0.1")
 	case "once":
@@ -64,6 +67,25 @@ func serve() error {
 		return err
 	}
 	return nil
+}
+
+// serveLedger answers each entry with the time of its own start, in a form that sorts.
+func serveLedger() error {
+	started := time.Now().UTC().Format("2006-01-02T15:04:05.000")
+	file, err := os.OpenFile("/data/entries", os.O_CREATE|os.O_WRONLY|os.O_APPEND|os.O_SYNC, 0o600)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	handle("GET /append/{entry}", func(r *http.Request) (string, error) {
+		_, err := fmt.Fprintln(file, r.PathValue("entry"))
+		return started, err
+	})
+	handle("GET /entries", func(*http.Request) (string, error) {
+		entries, err := os.ReadFile(file.Name())
+		return string(entries), err
+	})
+	return serve()
 }
 
 func handle(pattern string, answer func(*http.Request) (string, error)) {
