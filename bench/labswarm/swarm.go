@@ -150,6 +150,21 @@ func (s *Swarm) RestartSkep(ctx context.Context, n *Node) error {
 	return s.startSkep(ctx, n)
 }
 
+// Boot starts a machine that has lost its power. Its engine and skep start together, as under systemd, because an engine
+// waits for the driver of its networks.
+func (s *Swarm) Boot(ctx context.Context, n *Node) error {
+	if err := s.Lab.Boot(ctx, n.Name); err != nil {
+		return err
+	}
+	engine := make(chan error)
+	go func() { engine <- s.Lab.Start(ctx, n.Name) }()
+	err := s.RestartSkep(ctx, n)
+	return errors.Join(err, <-engine)
+}
+
+// Skep returns the node's latest skep daemon, or rather its proxy outside the machine. PID finds the daemon itself.
+func (n *Node) Skep() *process.Process { return n.skep }
+
 // join adds a node to the swarm. The first node creates the swarm.
 func (s *Swarm) join(ctx context.Context, n *Node, asManager bool) error {
 	const listen = "0.0.0.0:2377"

@@ -93,6 +93,9 @@ func (p *Process) Wait() error {
 	return p.Explain(p.err)
 }
 
+// Signal sends a signal to the process.
+func (p *Process) Signal(signal os.Signal) error { return p.cmd.Process.Signal(signal) }
+
 // Stop sends SIGTERM, and SIGKILL half a minute later. It blocks until the process has exited.
 func (p *Process) Stop() {
 	_ = p.cmd.Process.Signal(syscall.SIGTERM) // fails only if the process has exited

@@ -1,0 +1,6 @@
+// Package failover tests the rules of docs/design/failover.md on three real managers, with the stack of package shop.
+//
+// Each case has to outlast a lease, so make ci runs only one. For all of them:
+//
+//	SKEP_TEST_LONG=1 go test -timeout 1h -v ./test/failover
+package failover
