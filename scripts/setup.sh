@@ -5,7 +5,7 @@
 #   scripts/setup.sh            Docker Engine and its command line, for the demo
 #   scripts/setup.sh journeys   also nftables, PostgreSQL and a registry, for make test
 #   scripts/setup.sh tests      also etcd, ZooKeeper, ufw, systemd's tools, promtool, Chromium (350 MB),
-#                               restic, SQLite, MariaDB, rsync, sshd, mkfs, and the headers for what engine.sh builds
+#                               restic, SQLite, MariaDB, rsync, sshd, aiosmtpd, mkfs, and the headers for what engine.sh builds
 #   scripts/setup.sh clients    Docker Engine and Ansible
 #   scripts/setup.sh conda      only programs of conda-forge, if this machine has micromamba
 set -eu
@@ -45,6 +45,7 @@ if [ "${1:-}" = tests ]; then
 	command -v mariadb >/dev/null || need="$need mariadb-client-core"
 	command -v rsync >/dev/null || need="$need rsync" # for a benchmark
 	command -v sshd >/dev/null || need="$need openssh-server"
+	command -v aiosmtpd >/dev/null || need="$need python3-aiosmtpd" # a mail server without a service
 	command -v mkfs.xfs >/dev/null || need="$need xfsprogs"
 	command -v mkfs.btrfs >/dev/null || need="$need btrfs-progs"
 	command -v mkfs.ext4 >/dev/null || need="$need e2fsprogs"
