@@ -20,7 +20,7 @@ SIMULATION = ./internal/swarm/manager/simulation
 UNIT_WITHOUT_SIMULATION = $$(go list $(UNIT) | grep -v /simulation$$)
 # The longest packages start first: at the end they would leave the processors idle.
 INTEGRATION = $(addprefix ./test/,swarm network upgrade virtualengine volumes docs stores ha images) \
-	  $$(go list ./test/... | grep -vE '/(ui|takeover|chaos)$$')
+	  $$(go list ./test/... | grep -vE '/(ui|takeover|chaos|failover|notify)$$')
 # With this overlay of Go's runtime, a seed gives the same run each time: see internal/testing/repeatable.
 OVERLAY = bin/overlay/overlay.json
 
@@ -51,12 +51,13 @@ check: ## formatting, linters, go mod tidy, generated docs
 	@go run ./cmd/skep-docs labels | diff docs/reference/labels.md - || { echo "docs/reference/labels.md is out of date: run make docs"; exit 1; }
 	@go run ./cmd/skep-docs compose | diff docs/reference/compose-keys.md - || { echo "docs/reference/compose-keys.md is out of date: run make docs"; exit 1; }
 
-# A test that lacks root, a program or a commit fails here, instead of being skipped. Each of the targets
-# that share a line with --jobs leaves a processor idle for most of its time.
+# A test that lacks root, a program or a commit fails here, instead of being skipped. The tests
+# on a line with --jobs leave a processor idle for most of their time.
 ci: export SKEP_TEST_STRICT = 1
 ci: setup-tests setup-clients ## all that must pass before a change lands; needs root, Debian and a full clone
 	$(MAKE) test ENGINE=$(OLDEST_ENGINE)
-	$(MAKE) ENGINE=newest --keep-going check check-release test-race test-simulation test-latest test-integration
+	$(MAKE) ENGINE=newest --keep-going --jobs=2 --output-sync test-outages check check-release
+	$(MAKE) ENGINE=newest --keep-going test-race test-simulation test-latest test-integration
 	$(MAKE) ENGINE=newest --keep-going --jobs=2 --output-sync test-clients test-oldest test-tools
 	$(MAKE) ENGINE=newest test-chaos durations
 
@@ -111,6 +112,9 @@ test-simulation: $(OVERLAY) ## simulated swarms under random faults
 
 test-integration: setup-tests build ## the suites of test/ on real engines, with upgrades, restores and key-value stores
 	@$(GOTEST) -count=1 -p 4 -parallel 2 -timeout 40m $(INTEGRATION)
+
+test-outages: setup-tests build ## automatic failovers and messages on real engines; they mostly wait
+	@$(GOTEST) -count=1 -p 2 -timeout 20m ./test/failover ./test/notify
 
 test-oldest: setup-tests build ## tasks, images and skep takeover on the oldest supported engine
 	@DOCKERD= ENGINE=$(OLDEST_ENGINE) $(GOTEST) -count=1 -short -p 1 -parallel 2 -timeout 30m \
