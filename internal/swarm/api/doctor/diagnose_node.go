@@ -115,6 +115,7 @@ func (d *diagnosis) checkAbsence(m Member) {
 		f.Cause += " The swarm lacks it as a manager."
 	}
 	for _, c := range consequences {
+		d.report.Included = append(d.report.Included, c.Key())
 		f.Cause += " " + printable(c.Cause)
 		f.Remedy = strings.TrimSpace(f.Remedy + " " + printable(c.Remedy))
 	}

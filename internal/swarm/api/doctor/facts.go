@@ -21,6 +21,8 @@ type Report struct {
 	Nodes []NodeSummary
 	// IsLeader and HasNoLeader describe the manager that has made the report. Only [Doctor.Watch] sets them.
 	IsLeader, HasNoLeader bool `json:"-"`
+	// Included has the keys of the faults that are only told as a part of another, such as that of a dead node.
+	Included []string `json:"-"`
 }
 
 // NodeSummary describes a node in a Report.

@@ -21,10 +21,10 @@ func failoverFindings(v *store.View, now time.Time) (faults, notes []finding.Fin
 		if f.IsAutomatic && now.Sub(f.At) < localvolume.FailoverNews {
 			notes = append(notes, finding.Finding{
 				Check: finding.Volume, Subject: "failover " + f.ID, Since: f.At, IsEvent: true,
-				Cause: fmt.Sprintf("Node %s was lost at %s, and %s later %s has switched to its standby on %s. "+
+				Cause: fmt.Sprintf("The %s has switched to its standby on %s, %s after node %s was lost. "+
 					"What was written from %s until the switch is missing.",
-					f.From, utc(f.LastContact), f.At.Sub(f.LastContact).Round(time.Second), f.Owner, f.To, utc(f.DataTime)),
-				Remedy: fmt.Sprintf("Those writes stay on %s. When it is back, skep doctor says how to save them.", f.From),
+					f.Owner, f.To, f.At.Sub(f.LastContact).Round(time.Second), f.From, utc(f.DataTime)),
+				Remedy: fmt.Sprintf("Those writes were left on %s. While it is up and has them, skep doctor says how to save them.", f.From),
 			})
 		}
 		places := slices.DeleteFunc(slices.Sorted(maps.Values(f.Copies)), func(place string) bool { return place == "" })

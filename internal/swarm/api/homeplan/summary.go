@@ -25,6 +25,7 @@ func (p *planner) countMachines() {
 	isUnknown := func(n localvolume.Node) bool { return n.ID == "" }
 	switch target := volumes.HomesOf(p.View, p.users, p.Stack).Target; {
 	case len(homes) == 0, slices.ContainsFunc(homes, isUnknown):
+	case len(homes) == 1 && slices.ContainsFunc(p.Planned, failsOver): // reportFailover says what its death means
 	case len(homes) == 1:
 		p.note("the stack needs 1 machine: %s, the home of its data", homes[0])
 	case target == "":

@@ -52,12 +52,12 @@ func Decide(old Ledger, report doctor.Report, now time.Time) (Ledger, string) {
 		isDue = isDue || e.changesBy(now, current[key])
 		reminds = reminds || e.isOpen() && now.Sub(e.Announced) >= day
 	}
-	var urgent, other []string
+	var events, urgent, other []string
 	for _, key := range slices.Sorted(maps.Keys(next)) {
 		e, f := next[key], current[key]
 		switch changes := isDue && e.changesBy(now.Add(lookahead), f); {
 		case changes && f.IsEvent:
-			urgent = append(urgent, "Event: "+line(f.Cause)+"\nAt "+date(e.Since)+line(f.Remedy))
+			events = append(events, "Event: "+line(f.Cause)+"\nAt "+date(e.Since)+line(f.Remedy))
 			e = Entry{KeepUntil: now.Add(2 * day)}
 		case changes && e.Announced.IsZero():
 			e.Announced, e.Node, e.Cause = now, f.Node, line(f.Cause)
@@ -71,16 +71,16 @@ func Decide(old Ledger, report doctor.Report, now time.Time) (Ledger, string) {
 		}
 		next[key] = e
 	}
-	return next, join(append(urgent, other...))
+	return next, join(slices.Concat(events, urgent, other))
 }
 
 // observe records which findings have come and gone. It also returns the current ones by their keys.
 func observe(old Ledger, report doctor.Report, now time.Time) (Ledger, map[string]finding.Finding) {
 	next, current := Ledger{}, map[string]finding.Finding{}
 	for key, e := range old { // as if all were gone
-		// The faults of a node that does not answer are out of sight, not over.
+		// The faults of a node that does not answer, and those that its own fault includes, are out of sight, not over.
 		hides := func(n doctor.NodeSummary) bool { return n.Hostname == e.Node && n.Faulty && !n.Examined }
-		if e.isOpen() && !slices.ContainsFunc(report.Nodes, hides) {
+		if e.isOpen() && !slices.ContainsFunc(report.Nodes, hides) && !slices.Contains(report.Included, key) {
 			e.Gone = now
 		}
 		if !e.Announced.IsZero() {

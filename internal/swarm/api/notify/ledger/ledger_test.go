@@ -80,6 +80,14 @@ func TestDecide_announces(t *testing.T) {
 			slices.Repeat(phases{{3 * minute, a}, {3 * minute, none}}, 100),
 			"2m0s Fault: a; 4m0s Resolved: a; 8m0s Fault: a; 10h27m0s Resolved: a",
 		},
+		"no end while another fault includes it": {
+			phases{{3 * minute, a}, {time.Hour, doctor.Report{Included: []string{a.Findings[0].Key()}}}},
+			"2m0s Fault: a; 1h4m0s Resolved: a",
+		},
+		"an event before a fault": {
+			phases{{2 * minute, a}, {tick, doctor.Report{Findings: a.Findings, Notes: []finding.Finding{{Subject: "z", Cause: "e", IsEvent: true}}}}},
+			"2m0s Event: e Fault: a; 3m15s Resolved: a",
+		},
 		"no end while the node is silent": {
 			phases{{3 * minute, only(finding.Finding{Node: "n2", Cause: "full"})}, {time.Hour, silent}},
 			"2m0s Fault: n2: full; 1h4m0s Resolved: n2: full",
