@@ -22,6 +22,7 @@ contents:
   - {src: "${BUILT}/skep", dst: /usr/bin/skep, expand: true}
   - {src: /usr/bin/skep, dst: /usr/libexec/docker/cli-plugins/docker-skep, type: symlink}
   - {src: "packaging/systemd/*", dst: /usr/lib/systemd/system/}
+  - {src: packaging/config/wg-quick.conf, dst: /usr/lib/systemd/system/wg-quick@.service.d/skep.conf}
   - {src: "packaging/firewalld/*", dst: /usr/lib/firewalld/services/}
   - {src: packaging/config/daemon.json, dst: /etc/skep/daemon.json, type: "config|noreplace", file_info: {mode: 0640}}
   - {src: packaging/config/manage.json, dst: /etc/skep/manage.json, type: "config|noreplace", file_info: {mode: 0640, group: docker}}

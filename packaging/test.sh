@@ -1,6 +1,6 @@
 #!/bin/sh
 # Tests packages and the container image on machines with systemd and Docker Engine, and without
-# Go: packaging/test.sh DIRECTORY [swarm] [takeover] [machine] [reboots] [tutorial]
+# Go: packaging/test.sh DIRECTORY [swarm] [takeover] [machine] [reboots] [failover] [tutorial]
 #
 # The machines are Debian in containers of systemd-nspawn, with a network only between them.
 # $SKEP_SUITE is their release of Debian (default bookworm). Their disk is made once, in $SKEP_MACHINE
@@ -8,7 +8,7 @@
 set -eu
 packages=$(realpath "$1")
 shift
-parts=${*:-swarm takeover machine reboots tutorial}
+parts=${*:-swarm takeover machine reboots failover tutorial}
 suite=${SKEP_SUITE:-bookworm}
 disk=${SKEP_MACHINE:-/var/cache/skep/machine-$suite}
 here=$(realpath "$(dirname "$0")")
@@ -184,6 +184,13 @@ reboots() {
 	. "$here/test-reboots.sh"
 	start_internet
 	run_reboots
+}
+
+failover() {
+	need busybox-static
+	. "$here/test-tutorial.sh" # for fail, await, prints and run
+	. "$here/test-failover.sh"
+	run_failover
 }
 
 takeover() {

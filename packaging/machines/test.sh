@@ -4,17 +4,18 @@
 #   packaging/machines/test.sh DIRECTORY [JOURNEY...]
 #
 # The directory has the package, and gets the logs. The journeys share one swarm; takeover can only be the first.
+# failover adds the worker n3, and can only be the last.
 # With KEEP=1, the machines stay for vm.sh, and the next run with KEEP=1 continues on them.
 set -Eeuo pipefail
 logs=$(realpath "$1")
 shift
-[ $# -gt 0 ] || set -- takeover wireguard udev networkd firewalld reboot power-cut
+[ $# -gt 0 ] || set -- takeover wireguard udev networkd firewalld reboot power-cut failover
 cd "$(dirname "$0")"
 export SKEP_MACHINES=${SKEP_MACHINES:-/var/cache/skep/machines}
 . ./common.sh
 
 # The published ports of the services.
-web=8080 probe=8081 volume=8082 directory=8083
+web=8080 probe=8081 volume=8082 directory=8083 orders=8084
 # A busy emulated machine misses the default heartbeat. The takeover waits for three; create_services raises it.
 init=(swarm init --advertise-addr 192.0.2.1 --dispatcher-heartbeat 15s)
 create=(service create --quiet --detach --no-resolve-image --hostname '{{.Node.Hostname}}')
@@ -233,13 +234,52 @@ journey_power-cut() {
 	swarm secret inspect "secret$mark" >/dev/null
 }
 
+add_worker() {
+	./vm.sh add 3
+	./vm.sh connect 3
+	install_package 3
+	on 2 docker -H unix:///run/docker-engine.sock save app | engine 3 load >/dev/null
+	./vm.sh skep 3 swarm join --token "$(swarm swarm join-token -q worker)" 192.0.2.1:2377
+}
+
+has_standby_on() { on 1 "skep volume ls | grep '^orders  *$1 .*failover auto'"; }
+
+# The only manager can be neither the home nor the standby's node.
+journey_failover() {
+	local cut
+	add_worker
+	swarm "${create[@]}" --name orders --constraint node.hostname==n3 -p $orders:80 --mount src=orders,dst=/www/data app
+	await prints n3 get 192.0.2.1:$orders
+	prints "" in_task $orders 'echo copied >/www/data/rows'
+	swarm service update --detach --no-resolve-image --constraint-rm node.hostname==n3 --constraint-add node.role==worker \
+		--label-add skep.standby=1h --label-add skep.failover=auto orders
+	await has_standby_on n2
+	prints "" in_task $orders 'echo late >>/www/data/rows && sync'
+
+	step "cut the power of the home"
+	./vm.sh cut-power 3
+	cut=$SECONDS
+	await prints n2 get 192.0.2.1:$orders
+	echo "the service was back after $((SECONDS - cut)) s, with a heartbeat of a minute"
+	prints copied in_task $orders 'cat /www/data/rows'
+
+	step "the former home returns"
+	./vm.sh start 3
+	./vm.sh connect 3
+	await has_standby_on n3
+	await prints n2 get 192.0.2.3:$orders
+	prints "" engine 3 ps --quiet --filter name=orders
+	await on 1 'skep doctor | grep n3/orders'
+	prints "copied late" on 1 'skep volume export n3/orders | tar -xO ./rows | xargs'
+}
+
 finish() {
 	local status=$?
 	trap - ERR
 	set +e
 	jobs -p | xargs -r kill 2>/dev/null
 	if [ $status != 0 ]; then
-		for k in 1 2; do on $k journalctl --no-pager -o short-unix >"$logs/journal$k"; done
+		for k in 1 2 3; do [ ! -e "$SKEP_MACHINES/n$k/pid" ] || on $k journalctl --no-pager -o short-unix >"$logs/journal$k"; done
 		echo "the machines' journals are in $logs" >&2
 	fi
 	[ -n "${KEEP:-}" ] || ./vm.sh down

@@ -2,6 +2,7 @@
 # Two virtual machines, n1 and n2, from the disk of image.sh. They need root, and use KVM if there is one.
 #
 #   vm.sh up              make the disk if it is missing, and boot new machines
+#   vm.sh add 3           switch a new third machine on
 #   vm.sh ssh K CMD       run a command on machine K
 #   vm.sh client CMD      run a command of this host in the machines' network
 #   vm.sh skep K ARG...   run this host's docker with skep on machine K: an emulated one takes seconds to start
@@ -35,16 +36,20 @@ up() {
 	inside ip address add 198.51.100.254/32 dev lan
 	inside dnsmasq --conf-file=/dev/null --pid-file="$dir/dnsmasq.pid" --user=root --no-resolv --no-hosts --local=/#/ \
 		--host-record=outside.test,198.51.100.254 --dhcp-range=192.0.2.0,static,24h --dhcp-authoritative \
-		--dhcp-host="$(mac 1),192.0.2.1" --dhcp-host="$(mac 2),192.0.2.2" --leasefile-ro --log-facility=/dev/null
-	for k in 1 2; do
-		mkdir -p "$dir/n$k"
-		cp --sparse=always "$dir/disk" "$dir/n$k/disk"
-		inside ip tuntap add "tap$k" mode tap
-		inside ip link set "tap$k" master lan up
-		start $k
-	done
+		--dhcp-host="$(mac 1),192.0.2.1" --dhcp-host="$(mac 2),192.0.2.2" --dhcp-host="$(mac 3),192.0.2.3" \
+		--leasefile-ro --log-facility=/dev/null
+	add 1
+	add 2
 	connect 1
 	connect 2
+}
+
+add() {
+	mkdir -p "$dir/n$1"
+	cp --sparse=always "$dir/disk" "$dir/n$1/disk"
+	inside ip tuntap add "tap$1" mode tap
+	inside ip link set "tap$1" master lan up
+	start "$1"
 }
 
 start() {
@@ -103,17 +108,16 @@ cut_power() {
 }
 
 down() {
-	cut_power 1
-	cut_power 2
+	for k in 1 2 3; do cut_power $k; done
 	end "$dir/dnsmasq.pid"
-	rm -rf "$dir/n1" "$dir/n2"
+	rm -rf "$dir"/n[123]
 	if inside true 2>/dev/null; then ip netns delete $namespace; fi
 }
 
 verb=${1:-}
 [ $# = 0 ] || shift
 case $verb/$# in
-up/0 | down/0 | start/1 | connect/1) "$verb" "$@" ;;
+up/0 | down/0 | add/1 | start/1 | connect/1) "$verb" "$@" ;;
 cut-power/1) cut_power "$1" ;;
 ssh/[1-9]*) on "$@" ;;
 client/[1-9]*) exec ip netns exec $namespace "$@" ;;
