@@ -171,6 +171,10 @@ func (c Controller) failOver(ctx context.Context, l *localvolume.Lease) error {
 		if err != nil {
 			return nil, err
 		}
+		_, ended := plan(v) // Run may not have seen yet that a user has turned the failover off
+		if slices.ContainsFunc(ended, func(other *localvolume.Lease) bool { return other.ID == l.ID }) {
+			return nil, errors.New("the lease is about to end")
+		}
 		return volumes.CheckAutomatic(v, stored)
 	}
 	recheck := func(tx *store.Tx) error {
