@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 func writeNote(t *testing.T, dir, text string) {
@@ -39,7 +40,7 @@ func TestReplacePath_deletesOnlyAnUnchangedCopy(t *testing.T) {
 		writeNote(t, filepath.Join(staged, archive.TreeName), "current")
 		size, err := archive.Measure(t.Context(), v.path, nil)
 		must(t, err)
-		older, err := v.replacePath(t.Context(), staged, c.expendable(size.LastChange))
+		older, err := v.replacePath(t.Context(), staged, localvolume.Former{Expendable: c.expendable(size.LastChange)})
 		must(t, errors.Join(err, removeStaged(staged)))
 		wantNote(t, v.path, "current")
 		if entries, _ := os.ReadDir(project); len(entries) != c.entries {
@@ -63,9 +64,9 @@ func TestReplacePath_installsASingleFileThatWasReplacedBetweenPasses(t *testing.
 	writeNote(t, source+"/editor", "second")
 	must(t, errors.Join(os.Rename(source+"/editor/note", sender.Root), os.Chown(sender.Root, 70, 71), os.Chmod(sender.Root, 0o640)))
 	must(t, archive.Pipe(t.Context(), staged, 0, func(w io.Writer) error { return sender.SendLast(t.Context(), w, t.Context().Err) }))
-	_, err := (&volume{path: source}).replacePath(t.Context(), staged, 0)
+	_, err := (&volume{path: source}).replacePath(t.Context(), staged, localvolume.Former{})
 	wantError(t, err, "cannot replace each other", false)
-	_, err = (&volume{path: target + "/note"}).replacePath(t.Context(), staged, 0)
+	_, err = (&volume{path: target + "/note"}).replacePath(t.Context(), staged, localvolume.Former{})
 	var st syscall.Stat_t
 	must(t, errors.Join(err, syscall.Stat(target+"/note", &st)))
 	wantNote(t, target, "second")

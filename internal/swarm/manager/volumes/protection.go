@@ -129,6 +129,11 @@ func (p *Protection) Tokens() map[string]string {
 // FailsOver reports whether a follower asks for an automatic failover.
 func (p *Protection) FailsOver() bool { return slices.ContainsFunc(p.Followers, failsOver) }
 
+// getsNoLease reports whether the node of a standby rules out the automatic failover that was asked for.
+func (p *Protection) getsNoLease(s *localvolume.Standby) bool {
+	return p.FailsOver() && (IsNeededForMajority(p.view, s.Node.ID) || CheckLeaseSupport(p.view, s.Node.ID) != nil)
+}
+
 // isOverdue reports whether two rounds and a minute have passed since some time.
 func (p *Protection) isOverdue(since, now time.Time) bool {
 	return now.Sub(since) > 2*p.Interval+time.Minute
@@ -152,7 +157,7 @@ func (p *Protection) Next(v *store.View, now time.Time) (next *localvolume.Stand
 	if len(p.Standbys) > 0 && !p.isOverdue(p.Standbys[0].Time, now) {
 		n := v.Nodes.Get(p.Standbys[0].Node.ID)
 		isLeaving := tasks.Availability(n) == swarmv1.NodeSpec_DRAIN && !tasks.NodeKeepsData(n)
-		if n != nil && !isLeaving {
+		if n != nil && !isLeaving && !p.getsNoLease(p.Standbys[0]) {
 			if err := p.checkStandby(n); err != nil {
 				return nil, err.Error()
 			}
@@ -172,12 +177,9 @@ func (p *Protection) Next(v *store.View, now time.Time) (next *localvolume.Stand
 	home := p.Home().Hostname
 	// A node that lacks a mount is better than none: a user can provide that later, but not the data.
 	lacksMount := func(s *localvolume.Standby) bool { return p.checkMounts(v.Nodes.Get(s.Node.ID)) != nil }
-	getsNoLease := func(s *localvolume.Standby) bool {
-		return p.FailsOver() && (IsNeededForMajority(v, s.Node.ID) || CheckLeaseSupport(v, s.Node.ID) != nil)
-	}
 	return slices.MinFunc(candidates, func(a, b *localvolume.Standby) int {
 		return cmp.Or(a.Unfit.Compare(b.Unfit), compareBools(lacksMount(a), lacksMount(b)),
-			compareBools(getsNoLease(a), getsNoLease(b)),
+			compareBools(p.getsNoLease(a), p.getsNoLease(b)),
 			b.Time.Compare(a.Time), compareBools(a.ID == "", b.ID == ""), compareBools(lacksCopy(a), lacksCopy(b)),
 			compareBools(a.Node.Hostname < home, b.Node.Hostname < home), cmp.Compare(a.Node.Hostname, b.Node.Hostname))
 	}), ""

@@ -98,6 +98,7 @@ func TestAutomaticFailover_leavesAStaleCopyToTheUser(t *testing.T) {
 func TestLease_isNotGivenIfOneDeathWouldEndTheMajority(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.leasedDatabase()
+		s.setUp("n3", false)
 		s.changeNode("n2", func(n *swarmv1.Node) {
 			n.Role, n.Spec = swarmv1.NodeRole_MANAGER, &swarmv1.NodeSpec{DesiredRole: swarmv1.NodeRole_MANAGER}
 		})
@@ -109,6 +110,8 @@ func TestLease_isNotGivenIfOneDeathWouldEndTheMajority(t *testing.T) {
 		if answer := volumes.LeasesFor(s.store.View(), "n1"); len(answer.GetHeld()) > 0 || len(answer.GetFreeTaskIds()) != 1 {
 			s.Errorf("the home is told %v", answer)
 		}
+		s.setUp("n3", true)
+		s.wantStandbys(20*time.Second, "n3 rows")
 	})
 }
 
