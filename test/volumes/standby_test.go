@@ -278,7 +278,7 @@ func (s *swarm) testKeptWrites(t *testing.T, uploads, renamed string) {
 	})
 	s.waitForEngine(t, s.n2)
 	s.docker(t, pruneVolumes()...)
-	must(t, contains(s.shell(t, dir, commands[1]+"; tar -xOf older.tar --wildcards '*/late'"), "last order"))
+	must(t, contains(s.shell(t, dir, commands[1]+"; tar -xOf older-*.tar --wildcards '*/late'"), "last order"))
 	must(t, contains(s.shell(t, dir, "skep volume export n2/$1 | tar -xO ./note", renamed), "later"))
 	file := uploads + ".older-20270101-093502"
 	s.shellOn(t, s.n2, "mkdir -p $1; echo draft >$1/file; echo keys >$2", uploads, file)

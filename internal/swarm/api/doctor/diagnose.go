@@ -128,10 +128,12 @@ func (d *diagnosis) checkQuorum() {
 	if !followed {
 		isLost := func(m Member) bool { return m.raft() == nil && !m.ShutsDown }
 		shutsDown := func(m Member) bool { return m.ShutsDown }
+		isReboot := slices.ContainsFunc(managers, shutsDown) && !slices.ContainsFunc(managers, isLost)
+		cause := fmt.Sprintf("No manager that %s reaches has a leader: the swarm needs %d of its %d managers.",
+			d.Swarm.Examiner, len(managers)/2+1, len(managers))
 		d.add(finding.Finding{
-			Check: finding.Quorum, IsReboot: slices.ContainsFunc(managers, shutsDown) && !slices.ContainsFunc(managers, isLost),
-			Cause: fmt.Sprintf("No manager that %s reaches has a leader: the swarm needs %d of its %d managers.",
-				d.Swarm.Examiner, len(managers)/2+1, len(managers)),
+			Check: finding.Quorum, IsReboot: isReboot && len(d.Swarm.WithoutLeader) == 0,
+			Cause: strings.Join(append([]string{cause}, d.Swarm.WithoutLeader...), " "),
 			Remedy: "Start or unlock the other managers, and let them reach each other. " +
 				"If they are lost for good, run skep recover.",
 		})

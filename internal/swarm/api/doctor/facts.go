@@ -58,6 +58,8 @@ type SwarmFacts struct {
 	// the nodes without which a service has stopped.
 	Consequences map[string][]finding.Finding
 	Outages      map[string]bool
+	// WithoutLeader has sentences about what else is wrong if the swarm has no leader.
+	WithoutLeader []string
 }
 
 // Member is a node as the store has it, and its answer.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,10 +28,14 @@ func failoverFindings(v *store.View, now time.Time) (faults, notes []finding.Fin
 				Remedy: fmt.Sprintf("Those writes were left on %s. While it is up and has them, skep doctor says how to save them.", f.From),
 			})
 		}
-		places := slices.DeleteFunc(slices.Sorted(maps.Values(f.Copies)), func(place string) bool { return place == "" })
+		maps.DeleteFunc(f.Copies, func(name, place string) bool {
+			isHomeAgain := cmp.Or(volumes.Get(v, name), &localvolume.Record{}).Node.ID == f.From.ID
+			return place == "" || (isHomeAgain && localvolume.OlderSince(place).IsZero()) // the record lacks its new name
+		})
+		places := slices.Sorted(maps.Values(f.Copies))
 		if len(places) > 0 && v.Nodes.Get(f.From.ID) != nil {
 			faults = append(faults, finding.Finding{
-				Check: finding.Volume, Subject: "writes before failover " + f.ID, Remedy: keptWritesRemedy(f.From, places),
+				Check: finding.Volume, Subject: "writes before failover " + f.ID, Remedy: keptWritesRemedy(f, places), DeletesData: true,
 				Cause: fmt.Sprintf("Node %s has the copy of %s that a failover has given up. Any writes there from after %s are missing from the current data: %s.",
 					f.From, f.Owner, utc(f.DataTime), words.List(places)),
 			})
@@ -52,7 +57,20 @@ func failoverFindings(v *store.View, now time.Time) (faults, notes []finding.Fin
 	return faults, notes
 }
 
-func keptWritesRemedy(node localvolume.Node, places []string) string {
+// leaseOutages returns a sentence for each owner whose lease cannot be renewed without a leader, as far as that shows here.
+func leaseOutages(v *store.View, members []Member) (sentences []string) {
+	for _, l := range volumes.Leases(v) {
+		isMissing := func(m Member) bool { return m.Facts == nil && (m.ID == l.Home.ID || m.ID == l.Witness.ID) }
+		if r := volumes.Get(v, l.Volumes[0]); r != nil && slices.ContainsFunc(members, isMissing) {
+			sentences = append(sentences, printable(fmt.Sprintf(
+				"The %s is probably down: without a leader, its home %s serves only while it reaches %s.", r.OwnerText(), l.Home, l.Witness)))
+		}
+	}
+	return sentences
+}
+
+func keptWritesRemedy(f *localvolume.Failover, places []string) string {
+	node := f.From
 	var names, paths, removals []string
 	for _, place := range places {
 		if localvolume.IsDirectory(place) {
@@ -67,8 +85,8 @@ func keptWritesRemedy(node localvolume.Node, places []string) string {
 	if len(paths) > 0 {
 		removals = append(removals, fmt.Sprintf("delete or move %s on %s", words.List(paths), node))
 	}
-	return fmt.Sprintf("If you need them, save the copy with skep volume export --node %s -o older.tar %s. Then %s.",
-		node, strings.Join(places, " "), strings.Join(removals, ", and "))
+	return fmt.Sprintf("If you need them, save the copy with skep volume export --node %s -o older-%.6s.tar %s. Then %s.",
+		node, f.ID, strings.Join(places, " "), strings.Join(removals, ", and "))
 }
 
 func utc(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }

@@ -77,6 +77,7 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 	if d.cfg.SwarmFindings != nil {
 		swarm.Findings = append(swarm.Findings, d.cfg.SwarmFindings()...)
 	}
+	swarm.WithoutLeader = leaseOutages(view, members)
 	failoverFaults, failoverNotes := failoverFindings(view, now)
 	swarm.Findings, swarm.Notes = append(swarm.Findings, failoverFaults...), append(swarm.Notes, failoverNotes...)
 	cleanFindings(swarm.Findings)

@@ -33,6 +33,9 @@ type Finding struct {
 	// IsReboot marks a fault that looks like an ordinary reboot: a node has announced its shutdown, and no service has
 	// stopped for it. It needs a message only if it lasts longer than a reboot does.
 	IsReboot bool `json:",omitempty"`
+	// DeletesData marks a Remedy that is safe only now. Messages leave it out: by the time that one is read, the same
+	// path may have the current data.
+	DeletesData bool `json:",omitempty"`
 }
 
 // Key identifies a problem from one examination to the next.

@@ -98,6 +98,9 @@ func observe(old Ledger, report doctor.Report, now time.Time) (Ledger, map[strin
 		if !strings.Contains(f.Cause, f.Node) {
 			f.Cause = f.Node + ": " + f.Cause
 		}
+		if f.DeletesData {
+			f.Remedy = "Run skep doctor for the commands that save and remove it."
+		}
 		e := old[key]
 		isExcused := f.IsReboot && e.Announced.IsZero() && now.Sub(f.Since) < reboot
 		if _, isKept := next[key]; !isExcused && (isKept || len(next) < maxEntries) {

@@ -166,3 +166,14 @@ func TestDecide_limitsTheTextAndTheLedger(t *testing.T) {
 		t.Errorf("got %s", all)
 	}
 }
+
+func TestDecide_sendsNoCommandThatDeletesData(t *testing.T) {
+	var h history
+	var text string
+	for range 3 * minute / tick {
+		text += h.step(only(finding.Finding{Cause: "An old copy.", Remedy: "Delete /srv/data.", DeletesData: true}))
+	}
+	if strings.Contains(text, "/srv/data") || !strings.Contains(text, "Run skep doctor") {
+		t.Errorf("the message is %q", text)
+	}
+}
