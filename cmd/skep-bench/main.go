@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/bench/access"
 	"github.com/skep/skep/bench/copies"
 	"github.com/skep/skep/bench/deploy"
+	"github.com/skep/skep/bench/failover"
 	"github.com/skep/skep/bench/images"
 	"github.com/skep/skep/bench/managers"
 	"github.com/skep/skep/bench/network"
@@ -46,6 +47,7 @@ func commands() []command {
 		{"volumes", volumes.New, "skep volume move, beside tar"},
 		{"copies", copies.New, "the freeze of a standby beside rsync, and the downtime of a move"},
 		{"standby", standby.New, "the standby of a busy PostgreSQL, beside btrfs send and rsync"},
+		{"failover", failover.New, "the outage and the lost writes when machines lose their power"},
 		{"network", network.New, "paths to a container, and what networks cost a node"},
 		{"oneapi", oneapi.New, "reaching a container through a manager"},
 		{"access", access.New, "the checks of roles in docker service ls"},
