@@ -113,6 +113,10 @@ func subjectOf(r *http.Request) subject {
 	if user, ok := strings.CutPrefix(name, "users/"); ok && collection == "skep" {
 		s.object, s.name = "user", user
 	}
+	if rest, ok := strings.CutPrefix(asked+"/", "/skep/notify/"); ok {
+		s.object = "receiver"
+		s.name, _, _ = strings.Cut(rest, "/")
+	}
 	if rest, ok := strings.CutPrefix(asked, "/skep/stacks/"); ok {
 		s.object = "stack"
 		s.name, _, _ = strings.Cut(rest, "/")

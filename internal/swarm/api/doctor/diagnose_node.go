@@ -114,6 +114,9 @@ func (d *diagnosis) checkAbsence(m Member) {
 	if m.Manager {
 		f.Cause += " The swarm lacks it as a manager."
 	}
+	if d.Swarm.Outages[m.ID] { // the first words are the title of a message
+		f.Cause = "Services are down. " + f.Cause
+	}
 	for _, c := range consequences {
 		d.report.Included = append(d.report.Included, c.Key())
 		f.Cause += " " + printable(c.Cause)

@@ -138,7 +138,17 @@ func join(paragraphs []string) (text string) {
 	return strings.TrimSpace(text)
 }
 
-// line keeps the names in a text from forging further lines.
-func line(text string) string { return words.Shorten(words.Printable(text), maxCause) }
+// line keeps the names in a text from forging further lines. It shortens a long text between two clauses, because half
+// of a command may do something else.
+func line(text string) string {
+	if text = words.Printable(text); len(text) <= maxCause {
+		return text
+	}
+	end := max(strings.LastIndex(text[:maxCause], ". "), strings.LastIndex(text[:maxCause], "; "))
+	if end < 0 {
+		return words.Shorten(text, maxCause)
+	}
+	return text[:end] + ". skep doctor says more."
+}
 
 func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC. ") }

@@ -177,3 +177,10 @@ func TestDecide_sendsNoCommandThatDeletesData(t *testing.T) {
 		t.Errorf("the message is %q", text)
 	}
 }
+
+func TestDecide_cutsNoCommandInHalf(t *testing.T) {
+	event := finding.Finding{IsEvent: true, Remedy: "Wait; or run skep volume give-up" + strings.Repeat(" data", 200)}
+	if text := new(history).step(doctor.Report{Notes: []finding.Finding{event}}); !strings.HasSuffix(text, "Wait. skep doctor says more.") {
+		t.Errorf("the message is %q", text)
+	}
+}
