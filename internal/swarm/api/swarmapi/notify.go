@@ -51,7 +51,7 @@ func addReceiver(c call, view *store.View, r *http.Request) (any, error) {
 		name = fmt.Sprint(kind, "-", i)
 	}
 	all[name] = added
-	dockerapi.Identify(c.ctx, "", "notify/"+name)
+	dockerapi.Identify(c.ctx, "", name)
 	return name, resource.ReplacePrivate(c.ctx, c.control, notify.SecretName, view.Secrets.ByName(notify.SecretName), all)
 }
 
