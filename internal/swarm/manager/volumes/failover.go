@@ -137,8 +137,9 @@ func InstallStandby(
 	}
 	s.Replaces, found = map[string]localvolume.Former{}, map[string]localvolume.Facts{}
 	for name := range s.Tokens {
-		switch c := Get(st.View(), name).CopyOn(s.Node.ID); {
-		case c != nil && c.Origin == localvolume.Moved:
+		r := Get(st.View(), name)
+		switch c := r.CopyOn(s.Node.ID); {
+		case c != nil && c.Origin == localvolume.Moved && r.Move != nil: // after a loss, any copy may be of value
 			s.Replaces[name] = localvolume.Former{Expendable: c.LastChange}
 		case c != nil:
 			s.Replaces[name] = localvolume.Former{Since: c.Since}
