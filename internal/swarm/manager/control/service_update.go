@@ -85,6 +85,9 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 				return err
 			}
 		}
+		for _, v := range req.GetAnonymousVolumes() {
+			volumes.SetAnonymous(service, v.GetReplica(), v.GetTarget(), v.GetName())
+		}
 		return tx.Update(service)
 	})
 	if err != nil {

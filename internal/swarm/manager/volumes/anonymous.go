@@ -50,7 +50,7 @@ func Adopt(tx *store.Tx, s *swarmv1.Service, t *swarmv1.Task) error {
 		if name == "" && notes.AwayFromHome {
 			name = localvolume.AnonymousName(t, target)
 			if !isTaken && tasks.Active(t) && mayAdopt(tx.View, s, t, target, name) {
-				setAnonymous(s, replica, target, name)
+				SetAnonymous(s, replica, target, name)
 			}
 			continue
 		}
@@ -78,13 +78,14 @@ func Adopt(tx *store.Tx, s *swarmv1.Service, t *swarmv1.Task) error {
 		extension.SetNotes(t, notes)
 		// The data of a task that has run ranks before the empty volume of its prepared successor.
 		if !isTaken || (HasStarted(t) && localvolume.IsEngineName(name) && !isSuperseded(tx.View, t)) {
-			setAnonymous(s, replica, target, name)
+			SetAnonymous(s, replica, target, name)
 		}
 	}
 	return nil
 }
 
-func setAnonymous(s *swarmv1.Service, replica, target, name string) {
+// SetAnonymous gives a replica an anonymous volume at a target, in place of any other. s must be a copy.
+func SetAnonymous(s *swarmv1.Service, replica, target, name string) {
 	isReplaced := func(v *swarmv1.AnonymousVolume) bool { return v.Replica == replica && v.Target == target }
 	s.AnonymousVolumes = slices.DeleteFunc(slices.Clone(s.GetAnonymousVolumes()), isReplaced)
 	s.AnonymousVolumes = append(s.AnonymousVolumes, &swarmv1.AnonymousVolume{Replica: replica, Target: target, Name: name})

@@ -92,6 +92,7 @@ const (
 	Quorum      Check = "quorum"      // there is no leader, or a manager is missing
 	RaftLog     Check = "raft-log"    // a manager's log is damaged, or lacks entries
 	Replicas    Check = "replicas"    // a service lacks replicas or keeps failing, or its update or its run has failed
+	Snapshot    Check = "snapshot"    // a snapshot was missed, or the repository or restic has a problem
 	Version     Check = "version"     // versions differ
 	Volume      Check = "volume"      // a service lacks its current data, or may lose data
 )

@@ -96,6 +96,15 @@ func (s *JobSchedule) setTimes(fields []string, zone *time.Location, days string
 	return nil
 }
 
+// ParseSchedule parses a value of Schedule that is not stored yet.
+func ParseSchedule(text string) (*JobSchedule, error) {
+	s, err := parseSchedule(text)
+	if err != nil {
+		return nil, err
+	}
+	return s, s.objection
+}
+
 // ScheduleOf returns the schedule of a job, or nil if it has none.
 func ScheduleOf(spec *swarmv1.ServiceSpec) *JobSchedule {
 	return valueOf(spec.GetAnnotations(), Schedule, parseSchedule)

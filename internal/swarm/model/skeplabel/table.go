@@ -41,6 +41,7 @@ const (
 	VolumePolicy = "skep.volume-policy"
 	Standby      = "skep.standby"
 	Failover     = "skep.failover"
+	Snapshot     = "skep.snapshot"
 	SharedData   = "skep.shared-data"
 	Data         = "skep.data"
 	Compose      = "skep.compose"

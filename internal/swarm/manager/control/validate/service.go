@@ -55,7 +55,7 @@ func ServiceUpdate(old, spec *swarmv1.ServiceSpec) error {
 	if reflect.TypeOf(old.GetMode()) != reflect.TypeOf(spec.GetMode()) {
 		return status.Error(codes.Unimplemented, "service mode change is not allowed")
 	}
-	if skeplabel.IsHeld(spec) && !skeplabel.IsHeld(old) {
+	if skeplabel.IsHeld(spec) && !skeplabel.IsHeld(old) && !skeplabel.IsRestoring(spec.GetAnnotations().GetLabels()) {
 		return invalid("only a new service can get the label %s", skeplabel.HeldLabel)
 	}
 	return ServiceLabels(old, spec)

@@ -155,7 +155,7 @@ func newPlanner(in Input, stage stage, plan *Plan) *planner {
 // Reconcile returns the changes that move a service toward its spec.
 func Reconcile(in Input) Plan {
 	p := newPlanner(in, stageOf(in.Service), &Plan{})
-	if in.Service == nil {
+	if in.Service == nil || skeplabel.IsHeld(in.Service.GetSpec()) {
 		p.discardAll()
 		return *p.plan
 	}
@@ -166,9 +166,6 @@ func Reconcile(in Input) Plan {
 	if p.settleDeferredStops() {
 		p.requeueNow()
 		p.plan.Updating = p.update.stage == inProgress
-		return *p.plan
-	}
-	if skeplabel.IsHeld(in.Service.GetSpec()) {
 		return *p.plan
 	}
 	slots := p.groupBySlot()
@@ -233,7 +230,7 @@ func (p *planner) reconcileService(slots []taskSlot) (superseded bool) {
 	return false
 }
 
-// discardAll discards the tasks of a removed service. It also handles network attachments, which are tasks
+// discardAll discards the tasks of a removed or held service. It also handles network attachments, which are tasks
 // without a service. Those are discarded only in the desired state REMOVE or the state ORPHANED.
 func (p *planner) discardAll() {
 	for _, t := range p.Tasks {

@@ -1,0 +1,100 @@
+// Package restic runs the program restic, from its release 0.14 on. It stores each stream as a snapshot with one file.
+package restic
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"os/exec"
+	"regexp"
+	"strings"
+)
+
+// Repository has all that is needed to open a repository. It is stored as JSON.
+type Repository struct {
+	// Address is the value of restic's flag --repo.
+	Address  string
+	Password string
+	// Env has the credentials of the storage, by the names for which IsCredential is true.
+	Env map[string]string `json:",omitempty"`
+	// SSHKey is a private key without a passphrase. Without it, ssh uses the keys of the account.
+	SSHKey string `json:",omitempty"`
+	// KnownHosts has the key of an SFTP server. While it is empty, any key is accepted.
+	KnownHosts string `json:",omitempty"`
+}
+
+var (
+	credentialName = regexp.MustCompile(`^(AWS|AZURE|B2|GOOGLE|OS|ST|RCLONE|RESTIC_AWS|RESTIC_REST)_[A-Z0-9_]+$`)
+	loginInURL     = regexp.MustCompile(`(://[^:/@\s]*):\S*@`)
+	sshDestination = regexp.MustCompile(`^[\w:][\w.@:-]*$`)
+)
+
+// IsCredential reports whether restic reads an environment variable to reach some kind of storage.
+func IsCredential(name string) bool { return credentialName.MatchString(name) }
+
+// IsInstalled reports whether this machine has restic.
+func IsInstalled() bool {
+	_, err := exec.LookPath("restic")
+	return err == nil
+}
+
+// String returns the address without a password.
+func (r Repository) String() string { return withoutLogins(r.Address) }
+
+func withoutLogins(text string) string { return loginInURL.ReplaceAllString(text, "$1:***@") }
+
+// IsLocal reports whether the repository is a directory of the machine that runs restic.
+func (r Repository) IsLocal() bool {
+	return strings.HasPrefix(strings.TrimPrefix(r.Address, "local:"), "/")
+}
+
+// Validate returns an error for a repository that other machines could not open with the same values.
+func (r Repository) Validate() error {
+	kind, _, hasKind := strings.Cut(r.Address, ":")
+	switch {
+	case !r.IsLocal() && (!hasKind || kind == "local"):
+		return fmt.Errorf("%.80q is no repository: use sftp:USER@HOST:PATH, s3:URL, another address that restic "+
+			"knows, or an absolute path", r)
+	case r.Password == "":
+		return errors.New("the repository needs a password")
+	case kind == "s3" && (r.Env["AWS_ACCESS_KEY_ID"] == "" || r.Env["AWS_SECRET_ACCESS_KEY"] == ""):
+		return errors.New("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for this command")
+	}
+	for name := range r.Env {
+		if !IsCredential(name) {
+			return fmt.Errorf("the variable %.80q is no credential of a repository", name)
+		}
+	}
+	_, err := r.sshCommand()
+	return err
+}
+
+// The files that ssh reads from its working directory.
+const keyFile, knownHostsFile = "key", "known_hosts"
+
+// sshCommand returns the command that connects to an SFTP server, or "" for another kind of repository.
+func (r Repository) sshCommand() (string, error) {
+	rest, isSFTP := strings.CutPrefix(r.Address, "sftp:")
+	if !isSFTP {
+		return "", nil
+	}
+	command := "ssh -oBatchMode=yes -oLogLevel=ERROR -oConnectTimeout=20 -oServerAliveInterval=20 -oUserKnownHostsFile=" + knownHostsFile
+	destination, _, hasPath := strings.Cut(rest, ":")
+	if u, err := url.Parse(r.Address); err == nil && u.Host != "" {
+		destination, hasPath = strings.TrimPrefix(u.User.Username()+"@", "@")+u.Hostname(), u.Path != ""
+		if u.Port() != "" {
+			command += " -p " + u.Port()
+		}
+	}
+	if !hasPath || !sshDestination.MatchString(destination) {
+		return "", fmt.Errorf("%.80q is neither sftp:USER@HOST:PATH nor sftp://USER@HOST:PORT/PATH", r)
+	}
+	if r.SSHKey != "" {
+		command += " -oIdentitiesOnly=yes -i " + keyFile
+	}
+	checking := "yes"
+	if r.KnownHosts == "" {
+		checking = "accept-new"
+	}
+	return command + " -oStrictHostKeyChecking=" + checking + " " + destination + " -s sftp", nil
+}

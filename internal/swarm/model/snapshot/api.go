@@ -1,0 +1,104 @@
+// Package snapshot describes the snapshots of stacks: their API, what the swarm stores about them, and when they are
+// due. The package is PURE.
+package snapshot
+
+import (
+	"time"
+
+	"github.com/skep/skep/internal/lib/restic"
+)
+
+// The routes. A POST takes the request of the same name, and answers with one Event on each line. Fields are only added.
+const (
+	Path        = "/skep/snapshots" // GET returns an Overview
+	SetupPath   = Path + "/setup"
+	ListPath    = Path + "/list"
+	CreatePath  = Path + "/create"
+	RestorePath = Path + "/restore"
+)
+
+// SetupRequest changes the settings. What it leaves out stays as it is, or gets its default.
+type SetupRequest struct {
+	Repository *restic.Repository `json:",omitempty"`
+	// Schedule and Keep are those of Settings.
+	Schedule, Keep string
+	// Off makes the swarm forget the repository, which stays as it is.
+	Off bool `json:",omitempty"`
+}
+
+// ListRequest asks for the snapshots of some stacks, or of all that the user may deploy.
+type ListRequest struct {
+	Stacks []string `json:",omitempty"`
+	// From is read in place of the swarm's repository. Only admins may set it.
+	From *restic.Repository `json:",omitempty"`
+}
+
+// CreateRequest saves some stacks now. Without any, it saves all that the user may deploy, and for an admin also the
+// swarm's state.
+type CreateRequest struct {
+	Stacks []string `json:",omitempty"`
+}
+
+// RestoreRequest returns some stacks to snapshots. It ends when their services may start.
+type RestoreRequest struct {
+	// Snapshots has IDs, or names of stacks, which stand for their newest snapshots.
+	Snapshots []string `json:",omitempty"`
+	// All stands for the stacks that existed at the time of the newest snapshot.
+	All  bool               `json:",omitempty"`
+	From *restic.Repository `json:",omitempty"`
+	// As is the name of the stack for a rehearsal, and Node the node for all data. Both may be empty.
+	As, Node string
+	// DryRun only returns the plan.
+	DryRun bool `json:",omitempty"`
+}
+
+// Event is a line of a response. The last one has Done.
+type Event struct {
+	// Text is a line for people.
+	Text string `json:",omitempty"`
+	// Bytes is set if the event is only the progress of the transfer in Text, about once a second. Total is an
+	// estimate, and may be zero.
+	Bytes int64 `json:",omitempty"`
+	Total int64 `json:",omitempty"`
+
+	Done bool `json:",omitempty"`
+	// Error says why the request has failed.
+	Error string `json:",omitempty"`
+	// Snapshots are those that were listed, created, or chosen for a restore, the oldest first.
+	Snapshots []Summary `json:",omitempty"`
+	// Plan has the steps of a restore, as lines for people.
+	Plan []string `json:",omitempty"`
+}
+
+// Summary describes a snapshot that is complete.
+type Summary struct {
+	ID, Stack string
+	// Time is the moment of its oldest data.
+	Time time.Time
+	// Size is the size of its data in bytes, without images.
+	Size int64
+	// Swarm is the ID of the swarm that has saved it.
+	Swarm string
+}
+
+// Overview is what the swarm knows of its snapshots without asking the repository.
+type Overview struct {
+	// Schedule is empty until snapshots are set up. Only admins get Repository, which has no password.
+	Repository, Schedule, Keep string
+	// Stacks has the stacks that have not opted out, by name.
+	Stacks map[string]Status
+	// Swarm is about the swarm's own state, and Upkeep about the retention and restic check.
+	Swarm, Upkeep Status
+}
+
+// Status is the state of some work that is done by the schedule.
+type Status struct {
+	// Time is that of the last success, or zero. For a stack, it is the Time of the snapshot ID.
+	Time time.Time `json:",omitzero"`
+	ID   string    `json:",omitempty"`
+	// Tried is the end of the last attempt, and Error says why that has failed.
+	Tried time.Time `json:",omitzero"`
+	Error string    `json:",omitempty"`
+	// Due is the time of the next attempt. It is not stored.
+	Due time.Time `json:",omitzero"`
+}
