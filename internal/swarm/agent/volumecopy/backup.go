@@ -44,6 +44,20 @@ func tokensQuery(tokens map[string]string) url.Values {
 // Export writes a tar archive of some volumes, which must have the given tokens. It calls begin once the node has its
 // snapshot, and writes to the result. anonymous is archive.Contents.Anonymous.
 func (n Node) Export(ctx context.Context, tokens, anonymous map[string]string, begin func(volumestatus.Export) io.Writer) error {
+	return n.export(ctx, anyName, opTar, tokens, anonymous, begin)
+}
+
+// ExportStandby is like Export, but has the data of one round of a standby on this node. It holds up no round and no
+// failover. It fails before begin if the node lacks room, or the time between two rounds.
+func (n Node) ExportStandby(
+	ctx context.Context, s *localvolume.Standby, tokens, anonymous map[string]string, begin func(volumestatus.Export) io.Writer,
+) error {
+	return n.export(ctx, s.ID, opStandbyTar, tokens, anonymous, begin)
+}
+
+func (n Node) export(
+	ctx context.Context, name, operation string, tokens, anonymous map[string]string, begin func(volumestatus.Export) io.Writer,
+) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watchdog := time.AfterFunc(copyTimeout, func() { cancel(errors.New("it has stopped sending")) })
@@ -56,7 +70,7 @@ func (n Node) Export(ctx context.Context, tokens, anonymous map[string]string, b
 	query := tokensQuery(tokens)
 	encoded, _ := json.Marshal(anonymous) // it cannot fail
 	query.Set("anonymous", string(encoded))
-	resp, err := conn.roundTrip(newRequest(http.MethodPost, anyName, opTar, query)) //nolint:bodyclose // see call
+	resp, err := conn.roundTrip(newRequest(http.MethodPost, name, operation, query)) //nolint:bodyclose // see call
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), explainUnsupported(err))
 	}
@@ -86,15 +100,44 @@ type Part struct {
 // Import replaces the data of some parts, and returns volumestatus.Imported.Older by name. Several parts need a node
 // with the capability StackData.
 func (n Node) Import(ctx context.Context, files Files, parts []Part) (older map[string]string, err error) {
-	encoded, _ := json.Marshal(parts) // it cannot fail
-	query := url.Values{"name": {parts[0].Name}, "stack": {files.Stack}, "parts": {string(encoded)}}
 	var lines string
-	err = n.upload(ctx, newRequest(http.MethodPost, anyName, opImport, query), files, clientTimeout, &lines)
-	older = map[string]string{}
+	err = n.upload(ctx, importRequest(opImport, "", files.Stack, parts), files, clientTimeout, &lines)
+	return olderByName(parts, lines), err
+}
+
+// StageImport is the first half of Import: it stages and checks an archive, while containers may still use the data.
+// It ends and removes earlier attempts for the same parts.
+func (n Node) StageImport(ctx context.Context, attempt string, files Files, parts []Part) error {
+	return n.upload(ctx, importRequest(opImportStage, attempt, files.Stack, parts), files, clientTimeout, new(string))
+}
+
+// CommitImport is the second half of Import. While a part is in use, it changes nothing, and can be repeated.
+func (n Node) CommitImport(ctx context.Context, attempt string, parts []Part) (older map[string]string, err error) {
+	var lines string
+	err = n.call(ctx, importRequest(opImportCommit, attempt, "", parts), &lines)
+	return olderByName(parts, lines), explainUnsupported(err)
+}
+
+// DiscardImport removes what is left of a StageImport.
+func (n Node) DiscardImport(ctx context.Context, attempt string, parts []Part) (err error) {
+	for _, part := range parts {
+		err = cmp.Or(err, n.Discard(ctx, part.Name, importMark+attempt))
+	}
+	return err
+}
+
+func importRequest(operation, attempt, stack string, parts []Part) *http.Request {
+	encoded, _ := json.Marshal(parts) // it cannot fail
+	query := url.Values{"name": {parts[0].Name}, "stack": {stack}, "parts": {string(encoded)}, "attempt": {attempt}}
+	return newRequest(http.MethodPost, anyName, operation, query)
+}
+
+func olderByName(parts []Part, lines string) map[string]string {
+	older := map[string]string{}
 	for i, line := range strings.SplitN(lines, "\n", len(parts)) {
 		older[parts[i].Name] = PlainText(line)
 	}
-	return older, err
+	return older
 }
 
 // RenewStandby is localvolume.Standbys.RenewStandby for two nodes.
@@ -186,4 +229,11 @@ func (n Node) PullImage(ctx context.Context, t *swarmv1.Task) error {
 	r := newRequest(http.MethodPost, anyName, opImage, nil)
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	return n.callWithin(ctx, copyTimeout, r, nil)
+}
+
+// CheckRepository calls Config.CheckRepository on the node.
+func (n Node) CheckRepository(ctx context.Context, request []byte) error {
+	r := newRequest(http.MethodPost, anyName, opRepository, nil)
+	r.Body = io.NopCloser(bytes.NewReader(request))
+	return explainUnsupported(n.callWithin(ctx, 3*time.Minute, r, nil))
 }

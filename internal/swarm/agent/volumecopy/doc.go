@@ -58,7 +58,16 @@ const (
 	opStandbyStore   = "standby-store"   // ?tokens=&time=; takes the result of opRound, and returns the time of the last damage
 	opStandbyInstall = "standby-install" // ?tokens=&older=&replaces=; returns the time of the data
 	opStandbyRemove  = "standby-remove"
+
+	// These are for snapshots of stacks. Releases without those answer them with 501.
+	opImportStage  = "import-stage"  // ?attempt=&stack=&parts=; takes a tar archive
+	opImportCommit = "import-commit" // ?attempt=&parts=; returns the same as opImport
+	opStandbyTar   = "standby-tar"   // opTar for the standby with the ID NAME
+	opRepository   = "repository"    // takes the request for Config.CheckRepository
 )
+
+// importMark begins the attempts of imports on a node, which tells them from those of moves.
+const importMark = "import/"
 
 // onPath precedes an operation of a move if that is for the directory or file in the parameter path. Nodes without the
 // capability StackData answer it with 501.
@@ -83,7 +92,9 @@ type Config struct {
 	PullImage func(context.Context, *swarmv1.Task) error
 	// ReadLeases is localvolume.Standbys.ReadLeases for this node.
 	ReadLeases func(context.Context) error
-	Logger     *slog.Logger
+	// CheckRepository checks that this node reaches a repository of snapshots. The request has credentials.
+	CheckRepository func(ctx context.Context, request []byte) error
+	Logger          *slog.Logger
 }
 
 // clientTimeout is how long the client of an export or an import may move no data.

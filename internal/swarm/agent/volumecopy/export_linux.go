@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -40,17 +42,20 @@ func (s *Server) sendTar(w http.ResponseWriter, r *http.Request) error {
 		if err := e.plan(ctx); err != nil {
 			return err
 		}
-		export.Frozen, err = o.take(ctx, e.staged, func(s *source, send func(io.Writer) error) error {
-			return archive.Pipe(ctx, s.Work, s.Reserve, send)
-		})
+		export.Frozen, err = o.take(ctx, e.staged, stagePass(ctx))
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	var contents archive.Contents
+	e.send(w, r, export)
+	return nil
+}
+
+func (e *tarExport) send(w http.ResponseWriter, r *http.Request, export volumestatus.Export) {
+	ctx, contents := r.Context(), archive.Contents{}
 	var trees []string
-	for _, s := range o.sources {
+	for _, s := range e.sources {
 		tree := cmp.Or(s.Snapshot, s.Root)
 		if slices.Contains(e.staged, s) {
 			tree = filepath.Join(s.Work, archive.TreeName)
@@ -61,14 +66,13 @@ func (s *Server) sendTar(w http.ResponseWriter, r *http.Request) error {
 	_ = json.Unmarshal([]byte(r.URL.Query().Get("anonymous")), &contents.Anonymous) // older managers send none
 	description, _ := json.Marshal(export)                                          // it cannot fail
 	w.Header().Set(volumestatus.ExportHeader, string(description))
-	s.stream(w, clientTimeout, func(out io.Writer) error {
-		err := archive.WriteTar(ctx, out, contents, trees, o.storage.owner(), func() error { return e.checkUnchanged(ctx) })
+	e.stream(w, clientTimeout, func(out io.Writer) error {
+		err := archive.WriteTar(ctx, out, contents, trees, e.storage.owner(), func() error { return e.checkUnchanged(ctx) })
 		if errors.Is(err, fs.ErrNotExist) {
 			return cmp.Or(e.checkUnchanged(ctx), err)
 		}
 		return err
 	})
-	return nil
 }
 
 // plan decides how each source is read, before anything is written.
@@ -127,4 +131,81 @@ func (e *tarExport) checkUnchanged(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// standbyPasses is the most passes that an export makes over a standby.
+const standbyPasses = 10
+
+// sendStandbyTar is sendTar for a standby. It takes no lock. It stages one of the two copies in passes, until no round
+// has changed that copy during a pass. A further pass reads only the files that rounds have changed, as the home does.
+func (s *Server) sendStandbyTar(w http.ResponseWriter, r *http.Request, id string) error {
+	ctx := r.Context()
+	tokens, tokensErr := tokensOf(r)
+	in, err := s.findStorage(ctx)
+	if err := cmp.Or(tokensErr, err); err != nil {
+		return err
+	}
+	current, err := os.Open(filepath.Join(in.root, standbysName, id, "current"))
+	if err != nil {
+		return err
+	}
+	defer current.Close()
+	dir := fmt.Sprint("/proc/self/fd/", current.Fd()) // each round renames the copy
+	e := &tarExport{outgoing: &outgoing{Server: s, storage: in}, sizes: map[*source]archive.Size{}}
+	defer e.close()
+	for _, name := range slices.Sorted(maps.Keys(tokens)) {
+		e.sources = append(e.sources, &source{Sender: new(archive.Sender), name: name})
+	}
+	size, _ := archive.Measure(ctx, dir+"/.", nil) // a pass reports errors
+	if free, reserve, _ := spaceOf(dir); free-reserve < 2*size.Bytes {
+		return immovableError("it has no room for a further copy of the standby, and as much again for its rounds")
+	}
+	for range standbyPasses {
+		end, err := s.staging.begin(ctx, "standby/"+id, operation{}, func(string) bool { return false })
+		if err != nil {
+			return err
+		}
+		m := readManifest(dir)
+		end()
+		err = e.passOver(ctx, dir, m)
+		switch isOneRound := readManifest(dir).Generation == m.Generation; {
+		case isOneRound && err == nil:
+			e.send(w, r, volumestatus.Export{Time: m.Time})
+			return nil
+		case isOneRound, err != nil && !errors.Is(err, archive.ErrDamaged):
+			return err
+		}
+	}
+	return immovableError("the rounds of its standby leave no time to read it")
+}
+
+// passOver brings the staged sources up to date with a copy of a standby, and checks them against its manifest.
+func (e *tarExport) passOver(ctx context.Context, copyDir string, m manifest) (damage error) {
+	for _, s := range e.sources {
+		i := slices.Index(m.Volumes, s.name)
+		if i < 0 || i >= len(m.Digests) {
+			return immovableError("its standby has no complete copy of " + s.name)
+		}
+		s.Root = treeOf(copyDir, i)
+		if s.Work == "" {
+			e.sizes[s], _ = archive.Measure(ctx, s.Root, nil) // the pass reports errors
+			data, err := e.stageIn(e.storage.stagingArea("/"))
+			if err := cmp.Or(err, s.workIn(data.dir)); err != nil {
+				return err
+			}
+			e.staged = append(e.staged, s)
+		}
+		if err := s.Flush(); err != nil {
+			return err
+		}
+		if _, err := s.sendTo(ctx, stagePass(ctx)); err != nil {
+			return err
+		}
+		damage = cmp.Or(damage, archive.Check(ctx, filepath.Join(s.Work, archive.TreeName), archive.Digest{Layout: m.Digests[i].Layout}))
+	}
+	return damage
+}
+
+func stagePass(ctx context.Context) deliverFunc {
+	return func(s *source, send func(io.Writer) error) error { return archive.Pipe(ctx, s.Work, s.Reserve, send) }
 }

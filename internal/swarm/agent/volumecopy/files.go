@@ -72,7 +72,7 @@ func (n Node) upload(ctx context.Context, r *http.Request, files Files, patience
 
 func explainUnsupported(err error) error {
 	if errors.Is(err, ErrUnsupported) {
-		return errdefs.ErrConflict.WithMessage("that node needs skep 0.3.0 or later, with --engine-api full")
+		return errdefs.ErrConflict.WithMessage("that node needs a later release of skep, with --engine-api full")
 	}
 	return err
 }

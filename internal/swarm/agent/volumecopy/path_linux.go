@@ -87,13 +87,9 @@ func removeStaged(dir string) error {
 // files then, or "".
 func (v *volume) replacePath(ctx context.Context, dir string, fate localvolume.Former) (older string, err error) {
 	tree := filepath.Join(dir, archive.TreeName)
-	next := archive.Unwrap(tree)
 	former, err := localdata.Examine(v.path)
-	if err != nil {
+	if err := cmp.Or(err, v.checkKind(former, tree)); err != nil {
 		return "", err
-	}
-	if isFile := former.Token == localvolume.FileToken; !former.Empty && isFile != (next != tree) {
-		return "", immovableError("a file and a directory cannot replace each other; move " + v.name + " away first")
 	}
 	if former.Empty {
 		_ = os.Remove(v.path) // it may be missing, and what stays is set aside
@@ -104,7 +100,14 @@ func (v *volume) replacePath(ctx context.Context, dir string, fate localvolume.F
 		}
 	}
 	// The parents are on disk, because staging has synced the file system.
-	return older, cmp.Or(os.Rename(next, v.path), syncDirs(filepath.Dir(v.path)))
+	return older, cmp.Or(os.Rename(archive.Unwrap(tree), v.path), syncDirs(filepath.Dir(v.path)))
+}
+
+func (v *volume) checkKind(former localdata.Data, tree string) error {
+	if isFile := former.Token == localvolume.FileToken; !former.Empty && isFile != (archive.Unwrap(tree) != tree) {
+		return immovableError("a file and a directory cannot replace each other; move " + v.name + " away first")
+	}
+	return nil
 }
 
 // setAside frees the volume's path. Only expendable files go into the staging directory, and are deleted with it.

@@ -225,6 +225,8 @@ func exchange(a, b string) error {
 	return nil
 }
 
+const noExchange = "its file system cannot exchange directories (RENAME_EXCHANGE), like ZFS before 2.2"
+
 // lacksExchange reports whether the file system of the volumes is known to refuse exchange. It tries that with files,
 // because the engine would take directories for volumes.
 func (s *storage) lacksExchange() bool {

@@ -23,52 +23,78 @@ type replacement struct {
 	*Server
 	archive.Destination
 	name   string
-	labels map[string]string
+	labels map[string]string // for a new volume
 	former localvolume.Former
-	// cleanUp removes Dir, and lets the next operation on the volume begin.
-	cleanUp func()
+	// setsAside is Part.SetsAside.
+	setsAside bool
+	// end lets the next operation on the volume begin.
+	end func()
 }
 
-// importTar replaces some parts by the tar archive in a request. It stages all of them, and checks the archive, before
-// it replaces any.
-func (s *Server) importTar(w http.ResponseWriter, r *http.Request) error {
-	ctx, query := r.Context(), r.URL.Query()
+// serveImport answers opImport, or one of its halves. All parts are staged, and the archive is checked, before any is
+// replaced.
+func (s *Server) serveImport(w http.ResponseWriter, r *http.Request, step string) (err error) {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	query := r.URL.Query()
 	parts := []Part{{Name: query.Get("name"), From: query.Get("name")}}
 	_ = json.Unmarshal([]byte(query.Get("parts")), &parts) // older managers send only the name
+	op := operation{attempt: importMark + query.Get("attempt")}
+	if step == opImportStage {
+		op.cancel = cancel
+	}
 	labels := stackLabel(map[string]string{swarmv1.LabelStack: query.Get("stack")})
 	var all []*replacement
 	destinations := map[string]archive.Destination{}
 	for _, part := range parts {
-		if err := checkName(part.Name); err != nil {
+		next := &replacement{Server: s, name: part.Name, labels: labels, setsAside: part.SetsAside}
+		if err := next.begin(ctx, op); err != nil {
 			return err
 		}
-		next, err := s.prepareReplacement(ctx, part.Name, labels, part.SetsAside)
+		defer func() { next.finish(step == opImport || step == opImportStage && err != nil) }()
+		if step == opImportCommit {
+			err = next.resume(op.attempt)
+		} else {
+			err = next.prepare(ctx, op.attempt, step == opImportStage)
+		}
 		if err != nil {
 			return err
 		}
-		defer next.cleanUp()
 		all, destinations[part.From] = append(all, next), next.Destination
 	}
-	if len(destinations) < len(parts) {
-		return dockerapi.Invalid("two volumes would get the same data of the archive")
-	}
-	err := archive.Import(ctx, newRequestBody(ctx, w, r, clientTimeout), destinations)
-	for i := 0; i < len(all) && err == nil; i++ {
-		_, err = s.findUnused(ctx, all[i].name) // a container may have started during the upload
-	}
-	// From here on, a broken connection must not leave a part of the data replaced.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), workTimeout)
-	defer cancel()
-	older := make([]string, len(all))
-	for i := 0; i < len(all) && err == nil; i++ {
-		if older[i], err = all[i].commit(ctx); err != nil && i > 0 {
-			err = fmt.Errorf("only a part of the data is replaced, so import again before its services start: %w", err)
+	if step != opImportCommit {
+		if len(destinations) < len(parts) {
+			return dockerapi.Invalid("two volumes would get the same data of the archive")
 		}
+		body := newRequestBody(ctx, w, r, clientTimeout)
+		defer context.AfterFunc(ctx, body.interrupt)()
+		err = archive.Import(ctx, body, destinations)
+	}
+	for i := 0; i < len(all) && err == nil; i++ {
+		_, err = all[i].check(ctx, step == opImportStage) // a container may have started meanwhile
+	}
+	var older []string
+	if err == nil && step != opImportStage {
+		older, err = commitAll(ctx, all)
 	}
 	if err != nil {
 		return err
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, strings.Join(older, "\n"))
+}
+
+// commitAll goes on when ctx is done, because a broken connection must not leave a part of the data replaced.
+func commitAll(ctx context.Context, all []*replacement) (older []string, err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), workTimeout)
+	defer cancel()
+	older = make([]string, len(all))
+	for i := 0; i < len(all) && err == nil; i++ {
+		if older[i], err = all[i].commit(ctx); err != nil && i > 0 {
+			err = fmt.Errorf("only a part of the data is replaced, so import again before its services start: %w", err)
+		}
+		all[i].removeData()
+	}
+	return older, err
 }
 
 // stackLabel returns only the label of a volume that names its stack.
@@ -79,39 +105,72 @@ func stackLabel(labels map[string]string) map[string]string {
 	return map[string]string{swarmv1.LabelStack: labels[swarmv1.LabelStack]}
 }
 
-// prepareReplacement makes an empty directory for the new data, on the right file system. labels are for a new volume.
-// setsAside is Part.SetsAside.
-func (s *Server) prepareReplacement(
-	ctx context.Context, name string, labels map[string]string, setsAside bool,
-) (*replacement, error) {
-	end, err := s.staging.begin(ctx, name, operation{}, func(string) bool { return false })
+// begin waits until op is the only operation on the volume. It ends an opImportStage, whose manager may be gone.
+func (r *replacement) begin(ctx context.Context, op operation) (err error) {
+	if err = checkName(r.name); err == nil {
+		r.end, err = r.staging.begin(ctx, r.name, op, func(other string) bool { return strings.HasPrefix(other, importMark) })
+	}
+	return err
+}
+
+// finish ends the operation.
+func (r *replacement) finish(removesData bool) {
+	if removesData {
+		r.removeData()
+	}
+	r.end()
+}
+
+// removeData removes the volume's staged data, of any attempt.
+func (r *replacement) removeData() {
+	if data := r.staging.get(r.name); data != nil {
+		_ = removeStaged(data.dir) // or else the next sweep does
+		r.staging.drop(r.name)
+	}
+}
+
+// check returns the volume, and an error if it is known that commit would fail.
+func (r *replacement) check(ctx context.Context, mayBeUsed bool) (*volume, error) {
+	v, err := r.find(ctx, r.name)
+	if err == nil && !mayBeUsed {
+		err = r.engine.checkUnused(ctx, v)
+	}
 	if err != nil {
 		return nil, err
 	}
-	next := &replacement{Server: s, name: name, labels: labels}
-	next.cleanUp = func() {
-		_ = removeStaged(next.Dir) // or else the next attempt or sweep does
-		s.staging.drop(name)
-		end()
+	switch former, _ := localdata.Examine(v.dataDir()); {
+	case v.path == "" && v.lacksExchange():
+		err = immovableError(noExchange)
+	case v.path != "" && !former.Empty && !r.setsAside:
+		err = immovableError(r.name + " has files there that are no known copy of this data; move it away first")
+	case v.path != "" && r.Dir != "":
+		err = v.checkKind(former, r.tree())
 	}
-	if err = next.prepare(ctx, setsAside); err != nil {
-		next.cleanUp()
-	}
-	return next, err
+	return v, err
 }
 
-func (r *replacement) prepare(ctx context.Context, setsAside bool) error {
-	v, err := r.findUnused(ctx, r.name)
+// resume continues with the data that an attempt has staged.
+func (r *replacement) resume(attempt string) error {
+	data := r.staging.get(r.name)
+	if data == nil || data.attempt != attempt {
+		return errGone
+	}
+	r.Dir, r.labels = data.dir, data.labels
+	return nil
+}
+
+// prepare makes an empty directory for the new data, on the right file system.
+func (r *replacement) prepare(ctx context.Context, attempt string, mayBeUsed bool) error {
+	v, err := r.check(ctx, mayBeUsed)
 	if err != nil {
 		return err
 	}
-	if former, _ := localdata.Examine(v.dataDir()); v.path != "" && !former.Empty && !setsAside {
-		return immovableError(r.name + " has files there that are no known copy of this data; move it away first")
-	}
-	data, err := r.stageFor(ctx, v, "", r.labels)
+	r.removeData()
+	data, err := r.stageFor(ctx, v, attempt, r.labels)
 	if err != nil {
 		return err
 	}
+	data.labels = r.labels
 	r.Dir, r.Volume, r.Owner = data.dir, v.dataDir(), v.owner()
 	_, r.Reserve, err = v.space()
 	return err

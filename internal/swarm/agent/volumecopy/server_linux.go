@@ -38,13 +38,14 @@ type Server struct {
 	engine  localEngine
 	machine localdata.Machine
 	// unreadable says why this process cannot work on the directories of volumes. It is empty if it can.
-	unreadable string
-	writable   bool
-	staging    *staging
-	freezer    *freezer.Freezer
-	pullImage  func(context.Context, *swarmv1.Task) error
-	readLeases func(context.Context) error
-	log        *slog.Logger
+	unreadable      string
+	writable        bool
+	staging         *staging
+	freezer         *freezer.Freezer
+	pullImage       func(context.Context, *swarmv1.Task) error
+	readLeases      func(context.Context) error
+	checkRepository func(context.Context, []byte) error
+	log             *slog.Logger
 }
 
 // NewServer returns a Server.
@@ -55,7 +56,7 @@ func NewServer(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		engine: localEngine{e}, writable: cfg.Writable, staging: newStaging(cfg.RunDir),
+		engine: localEngine{e}, writable: cfg.Writable, staging: newStaging(cfg.RunDir), checkRepository: cfg.CheckRepository,
 		freezer: cfg.Freezer, pullImage: cfg.PullImage, readLeases: cfg.ReadLeases, log: cfg.Logger,
 	}
 	s.machine = localdata.Machine{IssuesTokens: true, Dial: func(ctx context.Context) (net.Conn, error) {
@@ -146,12 +147,16 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		return s.discard(r.Context(), name, attempt)
 	case "POST " + opTar:
 		return s.sendTar(w, r)
-	case "POST " + opImport:
-		return s.importTar(w, r)
+	case "POST " + opStandbyTar:
+		return s.sendStandbyTar(w, r, name)
+	case "POST " + opImport, "POST " + opImportStage, "POST " + opImportCommit:
+		return s.serveImport(w, r, operation)
 	case "POST " + opLeases:
 		return s.readLeases(r.Context())
 	case "POST " + opImage:
-		return s.pull(r)
+		return callWithBody(r, s.pull)
+	case "POST " + opRepository:
+		return callWithBody(r, s.checkRepository)
 	case "POST " + opRound:
 		return s.sendRound(w, r, name)
 	case "POST " + opStandbyBase, "POST " + opStandbySeed, "POST " + opStandbyIndex,
@@ -179,13 +184,21 @@ func tokensOf(r *http.Request) (tokens map[string]string, err error) {
 	return tokens, err
 }
 
-func (s *Server) pull(r *http.Request) error {
+func (s *Server) pull(ctx context.Context, body []byte) error {
 	t := new(swarmv1.Task)
-	body, err := io.ReadAll(io.LimitReader(r.Body, maxHeader))
-	if err := cmp.Or(err, proto.Unmarshal(body, t)); err != nil {
+	if err := proto.Unmarshal(body, t); err != nil {
 		return err
 	}
-	if err := s.pullImage(r.Context(), t); err != nil {
+	return s.pullImage(ctx, t)
+}
+
+// callWithBody passes the body of a request to a function. If that is nil, the node lacks the operation.
+func callWithBody(r *http.Request, call func(context.Context, []byte) error) error {
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxHeader))
+	if err != nil || call == nil {
+		return cmp.Or[error](err, errdefs.ErrNotImplemented)
+	}
+	if err := call(r.Context(), body); err != nil {
 		return errors.New(err.Error()) // without a kind, which would be taken for a missing operation
 	}
 	return nil
@@ -239,7 +252,7 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, name string) erro
 			usage.Immovable = err.Error()
 		}
 	case v.lacksExchange():
-		usage.CannotReceive = "its file system cannot exchange directories (RENAME_EXCHANGE), like ZFS before 2.2"
+		usage.CannotReceive = noExchange
 	}
 	free, reserve, err := v.space()
 	if err != nil {

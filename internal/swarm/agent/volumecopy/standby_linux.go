@@ -348,11 +348,14 @@ func (b standby) install(ctx context.Context, asOlder, setsAside bool, replaces 
 		if asOlder {
 			name, labels = localvolume.OlderName(name, m.Time), stackLabel(labels)
 		}
-		next, err := b.prepareReplacement(ctx, name, labels, setsAside)
-		if err != nil {
+		next := &replacement{Server: b.Server, name: name, labels: labels, setsAside: setsAside}
+		if err := next.begin(ctx, operation{}); err != nil {
 			return m.Time, err
 		}
-		defer next.cleanUp()
+		defer next.finish(true)
+		if err := next.prepare(ctx, "", false); err != nil {
+			return m.Time, err
+		}
 		next.former, replacements[next] = replaces[name], tree
 	}
 	err := b.invalidateSpare()

@@ -28,6 +28,8 @@ type Export struct {
 	// Size is an estimate in bytes. Frozen is how long the writers were frozen.
 	Size   int64
 	Frozen time.Duration
+	// Time is Standby.Time if the data is that of a standby, and else zero.
+	Time time.Time `json:",omitzero"`
 	// Omitted counts the other volumes that the same replicas use, and that are not in the archive.
 	Omitted int `json:",omitempty"`
 }
