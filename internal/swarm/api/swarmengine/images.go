@@ -2,14 +2,17 @@ package swarmengine
 
 import (
 	"context"
+	"io"
 	"slices"
 
 	"github.com/containerd/errdefs"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/multiengine/images"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 // CopyImage implements node.Engines.
@@ -57,4 +60,42 @@ func (e *Engine) ImagesOfService(ctx context.Context, serviceID string) (ids []s
 		}
 	}
 	return ids
+}
+
+// UnpublishedImage returns the ID of a spec's image if empty machines may be unable to pull that, else "". It resolves
+// the image in c if necessary. SaveImage and RestoreImage take only a spec for which it has returned an ID.
+func (e *Engine) UnpublishedImage(ctx context.Context, c *swarmv1.ContainerSpec) (id string) {
+	e.Ready(ctx)
+	image := extension.ResolvedImage(c)
+	if image == nil {
+		image = &swarmv1.ResolvedImage{Name: c.GetImage(), Ids: e.cluster.Images.Unpublished(ctx, c.GetImage())}
+		if len(image.Ids) == 0 {
+			return ""
+		}
+		c.PullOptions = &swarmv1.ContainerSpec_PullOptions{RegistryAuth: c.GetPullOptions().GetRegistryAuth(), Resolved: image}
+	}
+	mayBeWithdrawn := image.GetRegistryError() != "" && len(image.Ids) > 0 && e.cluster.Images.CanSave(pinOf(c))
+	if image.GetDigest() != "" && !mayBeWithdrawn {
+		return ""
+	}
+	return image.Ids[0]
+}
+
+// SaveImage writes an archive of a spec's image.
+func (e *Engine) SaveImage(ctx context.Context, c *swarmv1.ContainerSpec, w io.Writer) error {
+	return e.cluster.Images.Save(ctx, pinOf(c), w)
+}
+
+// RestoreImage is [images.Images.Restore] for a spec's image, whose IDs it updates in c.
+func (e *Engine) RestoreImage(ctx context.Context, c *swarmv1.ContainerSpec, givesName bool, write func(io.Writer) error) (err error) {
+	e.Ready(ctx)
+	if image := extension.ResolvedImage(c); image != nil {
+		// With a tag, a registry's image would count as a build, and hide later versions.
+		image.Ids, err = e.cluster.Images.Restore(ctx, pinOf(c), givesName && image.GetDigest() == "", write)
+	}
+	return err
+}
+
+func pinOf(c *swarmv1.ContainerSpec) images.Pin {
+	return images.Pin{Name: c.GetImage(), IDs: extension.ResolvedImage(c).GetIds()}
 }

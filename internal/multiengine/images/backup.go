@@ -1,0 +1,120 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/multiengine/state"
+)
+
+// Unpublished returns the IDs of the image that a reference means, unless that is known to be in a registry. A name
+// that only workers have means no image.
+func (im *Images) Unpublished(ctx context.Context, name string) []string {
+	now := im.Resolve(ctx, name)
+	if now.Digest == "" {
+		return now.IDs
+	}
+	if strings.Contains(name, "@") {
+		return im.buildsOf(ctx, parseImageRef(name))
+	}
+	return nil
+}
+
+// holdersOfPin returns the answering engines that can export a pinned image, trusted ones first.
+func (im *Images) holdersOfPin(p Pin) (holders []imageHolder) {
+	for _, id := range im.Pinned(p).ids() {
+		holders = append(holders, holdersOfID(im.cluster.Answering(), id)...)
+	}
+	return im.trustedFirst(slices.DeleteFunc(holders, func(h imageHolder) bool { return !canExport(h) }))
+}
+
+// CanSave reports whether an answering engine can export a pinned image.
+func (im *Images) CanSave(p Pin) bool { return len(im.holdersOfPin(p)) > 0 }
+
+// Save writes a verified archive of a pinned image, without names. After an error, w has no image.
+func (im *Images) Save(ctx context.Context, p Pin, w io.Writer) error {
+	holders := im.holdersOfPin(p)
+	if len(holders) == 0 {
+		return im.noSource(ctx, im.Pinned(p))
+	}
+	h := holders[0]
+	var platform ocispec.Platform // the image may have been built for other nodes
+	inspect := engine.Request{Method: http.MethodGet, Path: "/images/" + h.image.ID + "/json"}
+	if h.Call(ctx, inspect, nil, &platform) != nil || platform.Architecture == "" {
+		platform = platformOf(h.Engine, "")
+	}
+	saved, err := im.save(ctx, source{Engine: h.Engine, image: acceptedImage{ID: h.image.ID}}, "", platform)
+	if err != nil {
+		return err
+	}
+	defer saved.Close()
+	_, err = io.Copy(w, saved)
+	return err
+}
+
+// Restore puts a pinned image on two engines, if two can take it. If none has it, write must provide the archive of
+// Save. It returns the pin's IDs, followed by those in other image stores. With givesName, the image gets the pin's
+// name if that is free.
+func (im *Images) Restore(ctx context.Context, p Pin, givesName bool, write func(io.Writer) error) ([]string, error) {
+	im.reread(ctx, im.cluster.Answering())
+	p.IDs = im.Pinned(p).ids()
+	managers := slices.DeleteFunc(im.cluster.Writable(), func(e *engine.Engine) bool { return !im.cluster.Trusted(e) })
+	targets := slices.Concat(managers, im.cluster.Writable())
+	for i, e := range targets {
+		var id string
+		var err error
+		switch len(im.holdersOfPin(p)) {
+		case 0:
+			id, err = im.loadWritten(ctx, e, write)
+		case 1:
+			id, _ = im.CopyTo(ctx, e, im.Pinned(p), "") // the next engine may have the right platform
+		}
+		if err != nil {
+			return nil, err
+		}
+		if i < len(managers) && id != "" && !slices.Contains(p.IDs, id) {
+			p.IDs = append(p.IDs, id)
+		}
+	}
+	holders := im.holdersOfPin(p)
+	if len(holders) == 0 {
+		return nil, state.NoHealthyNode()
+	}
+	if m := im.Meaning(p.Name); givesName && im.isFreeTag(m) {
+		if err := im.TagImage(ctx, holders[0].image.ID, url.Values{"repo": {m.ref.familiar}}, im.cluster.APIVersion()); err != nil {
+			return nil, err
+		}
+	}
+	return p.IDs, im.Keep(ctx, p.IDs)
+}
+
+// isFreeTag reports whether a reference is a tag that means nothing, not even on a worker.
+func (im *Images) isFreeTag(m *Meaning) bool {
+	return len(m.images) == 0 && !m.ref.isID() && len(holdersBy(im.cluster.Engines(), m.ref.byName)) == 0
+}
+
+// loadWritten loads the archive that write provides, and returns the ID of its image on the engine.
+func (im *Images) loadWritten(ctx context.Context, to *engine.Engine, write func(io.Writer) error) (string, error) {
+	ctx, stop := engineContext(ctx, to)
+	defer stop()
+	defer im.cluster.RefreshImages(ctx, to)
+	r, w := io.Pipe()
+	failed := make(chan error, 2) // the first error is the cause of the second
+	go func() {
+		err := write(w)
+		failed <- err
+		w.CloseWithError(err)
+	}()
+	id, err := loadSaved(ctx, to, func() (io.ReadCloser, error) { return io.NopCloser(r), nil })
+	failed <- err
+	r.Close()
+	return id, cmp.Or(<-failed, <-failed)
+}
