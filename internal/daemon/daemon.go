@@ -36,6 +36,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/notify/receiver"
 	"github.com/skep/skep/internal/swarm/api/readsocket"
 	"github.com/skep/skep/internal/swarm/api/runapi"
+	"github.com/skep/skep/internal/swarm/api/snapshotapi"
 	"github.com/skep/skep/internal/swarm/api/swarmengine"
 	"github.com/skep/skep/internal/swarm/api/volumefiles"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
@@ -175,6 +176,7 @@ type nodeDaemon struct {
 	journal    *faultlog.Journal
 	volumes    *volumecopy.Server
 	leases     *lease.Keeper
+	snapshots  *snapshotapi.Server
 	users      *userEndpoints
 	ownManager *tunnel.Listener // accepts only this node's own manager
 	handler    *engineproxy.Proxy
@@ -237,17 +239,22 @@ func assemble(
 	provide := func(ctx context.Context, name string) (func(), error) {
 		return d.executor.Provide(ctx, name, d.node.FindNetwork)
 	}
-	d.volumes, err = volumecopy.NewServer(volumecopy.Config{
-		Address: cfg.Engine, Dial: credentials.Dial, Writable: cfg.EngineAPI == engineproxy.Full,
-		Freezer: containers, RunDir: cfg.RunDir, PullImage: d.executor.PullImage, ReadLeases: d.leases.Read, Logger: cfg.Logger,
-	})
-	if err != nil {
-		return nil, err
-	}
 	d.engines, err = swarmengine.New(d.node, swarmengine.Config{
 		IncludesLocal: cfg.EngineAPI != engineproxy.None, Dial: credentials.Dial,
 		Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, Options: options, Logger: cfg.Logger,
 		DialOwn: d.ownManager.DialLocal, RunHere: cfg.RunHere,
+	})
+	if err != nil {
+		return nil, err
+	}
+	d.snapshots = snapshotapi.New(snapshotapi.Config{
+		Node: d.node, Engines: d.engines, ControlSocket: cfg.Node.ControlSocket, Logger: cfg.Logger,
+		RunDir: filepath.Join(cfg.RunDir, "restic"), CacheDir: filepath.Join(cfg.Node.Dir, "restic-cache"),
+	})
+	d.volumes, err = volumecopy.NewServer(volumecopy.Config{
+		Address: cfg.Engine, Dial: credentials.Dial, Writable: cfg.EngineAPI == engineproxy.Full,
+		Freezer: containers, RunDir: cfg.RunDir, PullImage: d.executor.PullImage, ReadLeases: d.leases.Read, Logger: cfg.Logger,
+		CheckRepository: d.snapshots.CheckRepository,
 	})
 	if err != nil {
 		return nil, err
@@ -265,6 +272,7 @@ func assemble(
 		Routers: []dockerapi.Router{
 			volumefiles.Router{Node: d.node, Engines: d.engines, Scheduler: scheduler.New(previews)},
 			runapi.Router{Node: d.node},
+			d.snapshots,
 			drainapi.Router{Node: d.node, Engines: d.engines.Volumes(), Settings: cfg.Node.Volumes, Scheduler: scheduler.New(previews)},
 		},
 	}
@@ -384,6 +392,7 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	running.Go(func() { d.engines.Run(serving) })
 	running.Go(func() { d.volumes.Run(serving) })
 	running.Go(func() { d.leases.Run(serving) })
+	running.Go(func() { d.snapshots.Run(serving) })
 	running.Go(func() { d.serveManagers(serving, d.ownManager, d.handler.OwnManagerHandler(d.cfg.EngineAPI)) })
 	running.Go(func() { d.doctor.Run(serving) })
 	notifier := &notify.Notifier{Store: d.node.Store, Control: d.node.Control, Send: receiver.Send}

@@ -31,7 +31,7 @@ var (
 	streamRequests     = regexp.MustCompile(`^GET /containers/.+/attach/ws$`)
 	credentialRequests = regexp.MustCompile(`^(GET /swarm(/unlockkey)?|POST /auth|GET /containers/.+/(archive|export))$`)
 	readRequests       = regexp.MustCompile(`^((GET|HEAD|OPTIONS) |POST /(containers|exec)/.+/(wait|resize)$|` +
-		`POST /skep/(paths|stacks/[^/]+/homes)$|PUT /skep/stacks/[^/]+/queue/[^/]+$)`)
+		`POST /skep/(paths|snapshots/list|stacks/[^/]+/homes)$|PUT /skep/stacks/[^/]+/queue/[^/]+$)`)
 )
 
 // effectOf returns the effect of a request for a path without an API version.
@@ -117,6 +117,10 @@ func subjectOf(r *http.Request) subject {
 		s.object = "receiver"
 		s.name, _, _ = strings.Cut(rest, "/")
 	}
+	if strings.HasPrefix(asked, "/skep/snapshots/") {
+		s.object, s.name = "snapshot", ""
+		s.fromBody = func(s *subject, body bodyNames) { s.settings = fmt.Sprintf("dryRun=%t off=%t", body.DryRun, body.Off) }
+	}
 	if rest, ok := strings.CutPrefix(asked, "/skep/stacks/"); ok {
 		s.object = "stack"
 		s.name, _, _ = strings.Cut(rest, "/")
@@ -184,6 +188,8 @@ type bodyNames struct {
 	Ports            []struct{ First, Last uint16 }
 	Account          string
 	Replace          bool
+
+	DryRun, Off bool // of snapshots
 }
 
 // oneOf returns a value in lower case if it is a known one, and "" otherwise.

@@ -21,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/userapi"
 	"github.com/skep/skep/internal/swarm/manager/drain"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -206,7 +207,8 @@ func isLasting(method, path string) bool {
 			return true
 		}
 	}
-	return path == swarmapi.WatchPath || method == http.MethodPut || strings.HasPrefix(path, drain.Path)
+	return path == swarmapi.WatchPath || method == http.MethodPut || strings.HasPrefix(path, drain.Path) ||
+		strings.HasPrefix(path, snapshot.Path+"/")
 }
 
 // serveSelf answers with the client's own role and grant.

@@ -21,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/users"
 	"github.com/skep/skep/internal/swarm/manager/drain"
 	"github.com/skep/skep/internal/swarm/model/history"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -50,7 +51,7 @@ func Owns(path string) bool {
 		strings.HasPrefix(path, history.StacksPath+"/") || path == volumestatus.FindPath {
 		return true
 	}
-	return path == WatchPath || path == LogsPath || path == serviceimage.CheckPath ||
+	return path == WatchPath || path == LogsPath || path == serviceimage.CheckPath || strings.HasPrefix(path+"/", snapshot.Path+"/") ||
 		strings.HasPrefix(path+"/", volumestatus.Path+"/") || strings.HasPrefix(path+"/", receiver.Path+"/")
 }
 

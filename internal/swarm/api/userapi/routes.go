@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -63,6 +64,8 @@ func (a *API) allowedRoutes() []route {
 	allow(deployer, a.pass, post, deploys, deploys+"/{id}", queue)
 	allow(deployer, a.pass, put, queue+"/{id}")
 	allow(deployer, a.pass, remove, queue+"/{id}")
+	allow(viewer, a.pass, get, snapshot.Path)
+	allow(deployer, a.pass, post, snapshot.ListPath, snapshot.CreatePath, snapshot.RestorePath)
 	allow(deployer, a.runOneOff, post, "/services/{name}"+oneoff.RunSuffix, "/services/{name}"+oneoff.StartSuffix)
 
 	allow(reader, a.info, get, "/info")

@@ -1,0 +1,126 @@
+package contents
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/docker/go-units"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/constraint"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// Load is the way of one home's saved data to a node.
+type Load struct {
+	*catalog.Home
+	// Names are the volumes and paths that get the data, and SavedNames what they were called. They differ in a
+	// rehearsal, and so do Stack and SavedStack.
+	Names, SavedNames []string
+	Stack, SavedStack string
+	Node              localvolume.Node
+}
+
+// addLoad completes a load, and chooses its node unless one is given.
+func (p *Plan) addLoad(l *Load, node *swarmv1.Node) {
+	var constraints, homes []string
+	for _, saved := range l.Volumes {
+		name := p.rehearsal.rename(saved)
+		if other := p.loadOf(name); other != nil { // two stacks that write to the same data have both saved it
+			p.say("%s comes from the snapshot of %s", name, other.Stack)
+			node = p.view.Nodes.Get(other.Node.ID)
+			continue
+		}
+		r := cmp.Or(volumes.Get(p.view, name), &localvolume.Record{Name: name})
+		l.Names, l.SavedNames, homes = append(l.Names, name), append(l.SavedNames, saved), append(homes, r.Node.ID)
+		constraints = append(constraints, p.constraintsOn(name)...)
+		p.checkIdle(r)
+	}
+	if len(l.Names) == 0 {
+		return
+	}
+	slices.Sort(constraints)
+	if l.Node = localvolume.NodeOf(p.chooseNode(l, node, constraints, homes)); l.Node.ID == "" {
+		needs := append([]string{"is up", "is active", "has skep 0.4.0 or later"}, slices.Compact(constraints)...)
+		p.refuse("%s can only go to a node that meets all of these: %s; see docker node ls, and docker node update "+
+			"--label-add", words.List(l.Names), strings.Join(needs, ", "))
+	}
+	p.Loads = append(p.Loads, l)
+	p.say("put %s on %s (%s); present data stays as an older copy", words.List(l.Names), l.Node, units.BytesSize(float64(l.Size)))
+}
+
+// loadOf returns the load that has a volume or a path, or nil.
+func (p *Plan) loadOf(name string) *Load {
+	for _, l := range p.Loads {
+		if slices.Contains(l.Names, localvolume.Outermost(l.Names, name)) {
+			return l
+		}
+	}
+	return nil
+}
+
+// constraintsOn returns the constraints of the restored services that follow some data. It refuses data that none of them
+// would find, because a template in its name has another value now.
+func (p *Plan) constraintsOn(name string) (all []string) {
+	isFound := false
+	for _, s := range p.Services {
+		if slices.ContainsFunc(p.mounts[s], func(m localvolume.Mount) bool { return m.Name == name && m.Bound }) {
+			all, isFound = append(all, constraint.Expressions(s.GetSpec().GetTask())...), true
+		}
+	}
+	if !isFound {
+		p.refuse("no restored service would mount %s, because of a template in its name; use restic dump and skep volume import", name)
+	}
+	return all
+}
+
+// checkIdle refuses data that would still be in use after the stacks have stopped.
+func (p *Plan) checkIdle(r *localvolume.Record) {
+	if r.Move != nil {
+		p.refuse("%s is being moved; wait, or run skep volume move --cancel %[1]s", r.Name)
+	}
+	if p.rehearsal != nil && r.Stack != "" && r.Stack != p.rehearsal.to {
+		p.refuse("%s belongs to the stack %s; choose another name", r.Name, r.Stack)
+	}
+	for _, t := range volumes.Occupants(p.view, r.Node.ID, r.Name) {
+		if user := p.view.Services.Get(t.GetServiceId()); user != nil && tasks.Wanted(t) && !slices.Contains(p.Present, user) {
+			p.refuse("%s uses %s too, and is not restored; stop it first", nameOf(user), r.Name)
+		}
+	}
+}
+
+// chooseNode returns a node that can take a load, or nil. It prefers a present home of the data, then the machine that it
+// was saved on, and then the node with the least data.
+func (p *Plan) chooseNode(l *Load, wanted *swarmv1.Node, constraints, homes []string) (best *swarmv1.Node) {
+	cost := map[string]int{}
+	for r := range volumes.All(p.view) {
+		cost[r.Node.ID]++
+	}
+	for _, other := range p.Loads {
+		cost[other.Node.ID] += len(other.Names)
+		if other.Stack == l.Stack {
+			cost[other.Node.ID] += 1 << 20 // these were apart, as the replicas of a database are
+		}
+	}
+	set, _ := constraint.Parse(constraints) // invalid ones match no node
+	for n := range p.view.Nodes.All() {
+		if slices.Contains(homes, n.GetId()) {
+			cost[n.GetId()] = -2
+		} else if p.rehearsal == nil && n.GetDescription().GetHostname() == l.Hostname {
+			cost[n.GetId()] = -1
+		}
+		can := extension.CapabilitiesOf(n.GetDescription())
+		isActive := !tasks.NodeDown(n) && tasks.Availability(n) == swarmv1.NodeSpec_ACTIVE
+		suits := isActive && can.MovesVolumes && can.StackData && set.Match(n) && cmp.Or(wanted, n) == n
+		if suits && (best == nil || cost[n.GetId()] < cost[best.GetId()]) {
+			best = n
+		}
+	}
+	return best
+}

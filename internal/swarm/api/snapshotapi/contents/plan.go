@@ -1,0 +1,226 @@
+package contents
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/registryauth"
+	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
+	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/constraint"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// Plan is a restore of one or more stacks. They are restored together, because they may share data and networks.
+type Plan struct {
+	// Networks, Secrets and Configs are those to create.
+	Networks []*swarmv1.Network
+	Secrets  []*swarmv1.Secret
+	Configs  []*swarmv1.Config
+	// Services are what the stacks get, and Present what they have now. Removed are those of Present that go.
+	Services, Present, Removed []*swarmv1.Service
+	// Images has the files with the images of Services.
+	Images map[*swarmv1.Service]string
+	Loads  []*Load
+	// Lines describe the plan to people.
+	Lines []string
+
+	view      *store.View
+	rehearsal *rehearsal // nil for a restore under the saved names
+	mounts    map[*swarmv1.Service][]localvolume.Mount
+	problems  []error
+}
+
+// Restore plans the return to some snapshots, and modifies their manifests. as is the name of a rehearsal, or empty. node
+// gets all data, unless it is nil. The error names all that speaks against the plan.
+func Restore(v *store.View, manifests []*catalog.Manifest, as string, node *swarmv1.Node) (*Plan, error) {
+	p := &Plan{view: v, Images: map[*swarmv1.Service]string{}, mounts: map[*swarmv1.Service][]localvolume.Mount{}}
+	for _, m := range manifests {
+		p.Present = append(p.Present, Services(v, cmp.Or(as, m.Stack))...)
+	}
+	for _, m := range manifests {
+		stack := cmp.Or(as, m.Stack)
+		p.Lines = append(p.Lines, fmt.Sprintf("Stack %s, from snapshot %s of %s UTC:", stack, m.ID, m.Time.UTC().Format(time.DateTime)))
+		for _, s := range m.Objects.GetServices() {
+			p.Images[s] = m.Images[nameOf(s)]
+		}
+		if as != "" {
+			p.rehearse(m, as)
+		}
+		p.addObjects(m)
+		for _, s := range m.Objects.GetServices() {
+			p.addService(m, s)
+		}
+		for _, s := range Services(v, stack) {
+			if named(p.Services, nameOf(s)) == nil {
+				p.Removed = append(p.Removed, s)
+				p.say("remove service %s, which the snapshot lacks; its data stays", nameOf(s))
+			}
+		}
+		for _, home := range m.Homes {
+			p.addLoad(&Load{Home: home, Stack: stack, SavedStack: m.Stack}, node)
+		}
+		for _, name := range slices.Sorted(maps.Keys(m.Omitted)) {
+			p.say("%s is not in the snapshot: %s", name, m.Omitted[name])
+		}
+	}
+	for _, s := range p.Services { // an anonymous volume that is not restored stays as it is, or starts empty
+		s.AnonymousVolumes = slices.DeleteFunc(s.AnonymousVolumes, func(v *swarmv1.AnonymousVolume) bool { return p.loadOf(v.GetName()) == nil })
+	}
+	return p, errors.Join(p.problems...)
+}
+
+func (p *Plan) say(format string, args ...any) {
+	p.Lines = append(p.Lines, "  "+fmt.Sprintf(format, args...))
+}
+
+func (p *Plan) refuse(format string, args ...any) {
+	p.problems = append(p.problems, fmt.Errorf(format, args...))
+}
+
+// addObjects adds the networks, secrets and configs that the swarm lacks.
+func (p *Plan) addObjects(m *catalog.Manifest) {
+	for _, n := range m.Objects.GetNetworks() {
+		if p.view.Networks.ByName(nameOf(n)) == nil {
+			p.Networks = addOnce(p.Networks, n)
+		}
+	}
+	secretNames := map[string]string{}
+	for _, s := range m.Objects.GetSecrets() {
+		isNew := p.nameContent(m, s.GetSpec().GetAnnotations(), secretNames, func(name string) (exists, isSame bool) {
+			has := cmp.Or(p.view.Secrets.ByName(name), named(p.Secrets, name))
+			return has != nil, bytes.Equal(has.GetSpec().GetData(), s.GetSpec().GetData())
+		})
+		if isNew {
+			p.Secrets = append(p.Secrets, s)
+		}
+	}
+	configNames := map[string]string{}
+	for _, c := range m.Objects.GetConfigs() {
+		isNew := p.nameContent(m, c.GetSpec().GetAnnotations(), configNames, func(name string) (exists, isSame bool) {
+			has := cmp.Or(p.view.Configs.ByName(name), named(p.Configs, name))
+			return has != nil, bytes.Equal(has.GetSpec().GetData(), c.GetSpec().GetData())
+		})
+		if isNew {
+			p.Configs = append(p.Configs, c)
+		}
+	}
+	for _, s := range m.Objects.GetServices() {
+		for _, r := range containerOf(s).GetSecrets() {
+			r.SecretName = secretNames[r.GetSecretName()]
+		}
+		for _, r := range containerOf(s).GetConfigs() {
+			r.ConfigName = configNames[r.GetConfigName()]
+		}
+	}
+}
+
+// nameContent gives a saved secret or config a name that is free or has the same content, and adds that to names. It
+// reports whether the name is free. No content is overwritten: other stacks may use it, and so may the older copy.
+func (p *Plan) nameContent(
+	m *catalog.Manifest, a *swarmv1.Annotations, names map[string]string, compare func(name string) (exists, isSame bool),
+) (isFree bool) {
+	saved := a.GetName()
+	p.rehearsal.adopt(a)
+	exists, isSame := compare(a.GetName())
+	if exists && !isSame {
+		a.Name = fmt.Sprintf("%.55s-%s", a.GetName(), m.ID)
+		p.say("%s has other content now, and stays; the services get %s", saved, a.GetName())
+		if exists, isSame = compare(a.GetName()); exists && !isSame {
+			p.refuse("the name %s is taken; remove that secret or config", a.GetName())
+		}
+	}
+	names[saved] = a.GetName()
+	return !exists
+}
+
+func (p *Plan) addService(m *catalog.Manifest, s *swarmv1.Service) {
+	p.Services = append(p.Services, s)
+	image, _, _ := strings.Cut(containerOf(s).GetImage(), "@")
+	switch present := p.view.Services.ByName(nameOf(s)); {
+	case present == nil:
+		p.say("create service %s (%s)", nameOf(s), image)
+	case !slices.Contains(p.Present, present):
+		p.refuse("a service outside the stack has the name %s", nameOf(s))
+	default:
+		p.say("stop and replace service %s (%s)", nameOf(s), image)
+		keepPresent(s, present)
+	}
+	p.skipJobs(m, s)
+	p.dropLostMachines(s)
+	p.mounts[s] = mountsOf(s)
+	others := slices.DeleteFunc(slices.Collect(p.view.Services.All()), func(o *swarmv1.Service) bool { return slices.Contains(p.Present, o) })
+	if port, owner := tasks.TakenPort(s.GetId(), s.GetSpec().GetEndpoint().GetPorts(), slices.Values(others)); owner != nil {
+		p.refuse("service %s needs port %d, which %s has", nameOf(s), port.GetPublishedPort(), nameOf(owner))
+	}
+	if err := validate.ManagersMeet(p.view.Nodes.All(), validate.NewRequirements(nil, s.GetSpec())); err != nil {
+		p.refuse("service %s: %w", nameOf(s), err)
+	}
+}
+
+// keepPresent gives a saved service what does not go back: the protection of its data, and the login to its registry.
+func keepPresent(s, present *swarmv1.Service) {
+	s.Id = present.GetId()
+	for _, label := range []string{skeplabel.Standby, skeplabel.Failover, skeplabel.Snapshot} {
+		if labelsOf(s)[label] = labelsOf(present)[label]; labelsOf(s)[label] == "" {
+			delete(labelsOf(s), label)
+		}
+	}
+	c, login := containerOf(s), containerOf(present).GetPullOptions().GetRegistryAuth()
+	if login != "" && registryauth.Host(c.GetImage()) == registryauth.Host(containerOf(present).GetImage()) {
+		c.PullOptions = &swarmv1.ContainerSpec_PullOptions{RegistryAuth: login, Resolved: c.GetPullOptions().GetResolved()}
+	}
+}
+
+// skipJobs keeps a job without a schedule from running, and a service from waiting for one. The saved data has the
+// results of such a job, and a second run could destroy them. Global jobs do run: their results are on the machines.
+func (p *Plan) skipJobs(m *catalog.Manifest, s *swarmv1.Service) {
+	runsOnce := func(job *swarmv1.Service) bool {
+		return job.GetSpec().GetReplicatedJob() != nil && labelsOf(job)[skeplabel.Schedule] == ""
+	}
+	if runsOnce(s) {
+		s.GetSpec().GetReplicatedJob().TotalCompletions = 0
+		p.say("job %s does not run", nameOf(s))
+	}
+	setAfter(s, slices.DeleteFunc(skeplabel.AfterOf(s.GetSpec().GetAnnotations()), func(name string) bool {
+		return runsOnce(cmp.Or(named(m.Objects.GetServices(), stackOf(s)+"_"+name), named(m.Objects.GetServices(), name)))
+	}))
+}
+
+func setAfter(s *swarmv1.Service, names []string) {
+	if len(names) == 0 {
+		delete(labelsOf(s), skeplabel.After)
+	} else if !slices.Equal(names, skeplabel.AfterOf(s.GetSpec().GetAnnotations())) {
+		labelsOf(s)[skeplabel.After] = strings.Join(names, ",")
+	}
+}
+
+var namesMachine = regexp.MustCompile(`(?i)^\s*node\.(hostname|id|ip)\s*==`)
+
+// dropLostMachines removes the constraints that ask for a machine which the swarm does not have.
+func (p *Plan) dropLostMachines(s *swarmv1.Service) {
+	placement := cmp.Or(s.GetSpec().GetTask().GetPlacement(), &swarmv1.Placement{})
+	placement.Constraints = slices.DeleteFunc(placement.Constraints, func(expression string) bool {
+		set, _ := constraint.Parse([]string{expression}) // an invalid one matches no node
+		switch {
+		case slices.ContainsFunc(slices.Collect(p.view.Nodes.All()), set.Match):
+		case namesMachine.MatchString(expression):
+			p.say("service %s loses the constraint %s: the swarm has no such machine", nameOf(s), expression)
+			return true
+		default:
+			p.say("service %s will wait for a node with %s", nameOf(s), expression)
+		}
+		return false
+	})
+}

@@ -1,0 +1,136 @@
+package snapshotapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/lib/restic"
+	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
+)
+
+// job is a request, or the work that is due at one time.
+type job struct {
+	*Server
+	emit        func(snapshot.Event)
+	isScheduled bool
+	// settings and catalog are set by open. settings is nil if snapshots are not set up.
+	settings *snapshot.Settings
+	catalog  *catalog.Catalog
+	// result becomes the last event.
+	result snapshot.Event
+}
+
+// streamed returns a handler that answers with the events of a job. An error before the first event gets its own status.
+func streamed[R any](s *Server, do func(*job, context.Context, R) error) dockerapi.Handler {
+	return func(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
+		var request R
+		body, err := dockerapi.ReadJSON(r)
+		if err != nil || json.Unmarshal(body, &request) != nil {
+			return cmp.Or(err, dockerapi.Invalid("the body is not the JSON object of this route"))
+		}
+		var mu sync.Mutex // restic's warnings come from another goroutine
+		hasBegun := false
+		w.Header().Set("Content-Type", "application/json")
+		j := &job{Server: s, emit: func(e snapshot.Event) {
+			mu.Lock()
+			defer mu.Unlock()
+			hasBegun = true
+			_, _ = json.NewEncoder(w).Encode(e), http.NewResponseController(w).Flush() // a failure cancels the context
+		}}
+		if err = do(j, r.Context(), request); err != nil {
+			if !hasBegun {
+				return err
+			}
+			j.result.Error = err.Error()
+		}
+		j.result.Done = true
+		j.emit(j.result)
+		dockerapi.MarkComplete(r.Context())
+		return nil
+	}
+}
+
+func (j *job) say(format string, args ...any) {
+	j.emit(snapshot.Event{Text: fmt.Sprintf(format, args...)})
+}
+
+// meter is a writer that reports its progress.
+type meter struct {
+	to   io.Writer
+	emit func(snapshot.Event)
+	snapshot.Event
+	reported time.Time
+}
+
+func (j *job) meter(to io.Writer, total int64, format string, args ...any) *meter {
+	return &meter{to: to, emit: j.emit, Event: snapshot.Event{Text: fmt.Sprintf(format, args...), Total: total}}
+}
+
+func (m *meter) Write(p []byte) (int, error) {
+	if m.Bytes += int64(len(p)); time.Since(m.reported) >= time.Second {
+		m.reported = time.Now()
+		m.emit(m.Event)
+	}
+	return m.to.Write(p)
+}
+
+func (s *Server) client(r restic.Repository) *restic.Client {
+	return &restic.Client{Repository: r, RunDir: s.RunDir, CacheDir: s.CacheDir}
+}
+
+var errNotSetUp = errdefs.ErrConflict.WithMessage("this swarm has no repository for snapshots: run skep snapshot setup " +
+	"REPOSITORY, or read one with --from REPOSITORY")
+
+// open lists the snapshots in a repository, or in that of the swarm if from is nil.
+func (j *job) open(ctx context.Context, from *restic.Repository) error {
+	view, err := j.view(ctx)
+	if err != nil {
+		return err
+	}
+	j.settings = snapshot.SettingsOf(view.Secrets.ByName(snapshot.SettingsName))
+	switch {
+	case from != nil && !access.UserOf(ctx).IsAdmin():
+		return access.Denied("only admins may read another repository")
+	case from == nil && j.settings == nil:
+		return errNotSetUp
+	case from == nil:
+		from = &j.settings.Repository
+	}
+	if err := from.Validate(); err != nil {
+		return dockerapi.Invalid("%v", err)
+	}
+	j.catalog = &catalog.Catalog{Client: j.client(*from), Swarm: view.Cluster().GetId()}
+	j.catalog.Warn = func(text string) { j.say("%s", text) }
+	j.Engines.Ready(ctx)
+	if err := j.catalog.Load(ctx); err != nil {
+		return fmt.Errorf("cannot open the repository: %w", err)
+	}
+	return nil
+}
+
+func (j *job) list(ctx context.Context, r snapshot.ListRequest) error {
+	if err := checkStacks(ctx, r.Stacks...); err != nil {
+		return err
+	}
+	if err := j.open(ctx, r.From); err != nil {
+		return err
+	}
+	for _, e := range j.catalog.Entries {
+		if checkStacks(ctx, e.Stack) == nil && (len(r.Stacks) == 0 || slices.Contains(r.Stacks, e.Stack)) {
+			j.result.Snapshots = append(j.result.Snapshots, e.Summary)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,153 @@
+package snapshotapi
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/docker/go-units"
+
+	"github.com/skep/skep/internal/swarm/agent/volumecopy"
+	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
+	"github.com/skep/skep/internal/swarm/api/snapshotapi/contents"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/node/backup"
+)
+
+// saveStack saves a stack, and sets the ID and the time of the result.
+func (j *job) saveStack(ctx context.Context, stack string, result *snapshot.Status) error {
+	view, err := j.view(ctx)
+	if err != nil {
+		return err
+	}
+	m, err := contents.Collect(view, stack)
+	if err != nil {
+		return err
+	}
+	for m.ID == "" || j.catalog.Find(m.ID) != nil {
+		m.ID = fmt.Sprintf("%08x", rand.Uint32())
+	}
+	m.Time = result.Time
+	for i, home := range m.Homes {
+		home.File = catalog.DataFile(m, i)
+		err := j.catalog.PutPart(ctx, home.File, func(ctx context.Context, to io.Writer) error { return j.export(ctx, view, m, home, to) })
+		if err != nil {
+			return err
+		}
+		m.Size += home.Size
+	}
+	if err := j.saveImages(ctx, m); err != nil {
+		return err
+	}
+	if err := j.catalog.PutManifest(ctx, m); err != nil {
+		return err
+	}
+	result.ID, result.Time, j.result.Snapshots = m.ID, m.Time, append(j.result.Snapshots, m.Summary)
+	j.say("Saved the stack %s as %s: %s of data.", stack, m.ID, units.BytesSize(float64(m.Size)))
+	if len(m.Homes) > 1 {
+		j.say("  Its data is on %d nodes, and each was saved at another moment.", len(m.Homes))
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Omitted)) {
+		j.say("  %s is not in it: %s.", name, m.Omitted[name])
+	}
+	return nil
+}
+
+// export writes the data of a home. A user who asks for a snapshot expects the data of now, so only the schedule takes a
+// standby as the source.
+func (j *job) export(ctx context.Context, view *store.View, m *catalog.Manifest, home *catalog.Home, to io.Writer) error {
+	tokens := map[string]string{}
+	for _, name := range home.Volumes {
+		tokens[name] = volumes.Get(view, name).Token
+	}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var out *meter
+	var source localvolume.Node
+	begin := func(export volumestatus.Export) io.Writer {
+		if now, err := j.view(ctx); err != nil || !contents.SameRelease(view, now, m.Stack) {
+			fail(cmp.Or(err, errors.New("its services have changed meanwhile, so they may not fit its data")))
+		}
+		if !export.Time.IsZero() && export.Time.Before(m.Time) {
+			m.Time = export.Time
+		}
+		out = j.meter(to, export.Size, "Saving the data of %s from %s", m.Stack, source)
+		return out
+	}
+	var err error
+	if standby := contents.SparingStandby(view, m.Stack, home, time.Now()); standby != nil && j.isScheduled {
+		source = standby.Node
+		err = j.Engines.OnNode(ctx, source.ID, func(ctx context.Context, n volumecopy.Node) error {
+			return n.ExportStandby(ctx, standby, tokens, nil, begin)
+		})
+		j.Logger.Info("asked a standby for the data of a snapshot", "stack", m.Stack, "node", source.String(), "err", err)
+	}
+	if out == nil {
+		source = volumes.Get(view, home.Volumes[0]).Node
+		err = j.Engines.OnNode(ctx, source.ID, func(ctx context.Context, n volumecopy.Node) error {
+			return n.Export(ctx, tokens, nil, begin)
+		})
+	}
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), fmt.Errorf("node %s: %w", source, err))
+	}
+	home.Size = out.Bytes
+	return context.Cause(ctx)
+}
+
+// saveImages saves the images of a stack that neither a registry nor the repository has.
+func (j *job) saveImages(ctx context.Context, m *catalog.Manifest) error {
+	for _, s := range m.Objects.GetServices() {
+		c := s.GetSpec().GetTask().GetContainer()
+		id := j.Engines.UnpublishedImage(ctx, c)
+		if id == "" {
+			continue
+		}
+		file, exists := j.catalog.ImageFile(m, id)
+		if m.Images[nameOf(s)] = file; exists {
+			continue
+		}
+		err := j.catalog.PutPart(ctx, file, func(ctx context.Context, to io.Writer) error {
+			return j.Engines.SaveImage(ctx, c, j.meter(to, 0, "Saving the image %s", c.GetImage()))
+		})
+		if err != nil {
+			return fmt.Errorf("the image of %s: %w", nameOf(s), err)
+		}
+	}
+	return nil
+}
+
+// saveSwarm saves the two files that skep restore needs. The key may stand beside the backup, because restic encrypts both.
+func (j *job) saveSwarm(ctx context.Context) error {
+	var state, archive bytes.Buffer
+	key, files := backup.NewKey(), tar.NewWriter(&archive)
+	add := func(name string, data []byte) error {
+		headerErr := files.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(data)), ModTime: time.Now()})
+		_, err := files.Write(data)
+		return cmp.Or(headerErr, err)
+	}
+	err := node.Backup(ctx, j.ControlSocket, &state, key)
+	if err := cmp.Or(err, add("swarm.key", []byte(key.Text()+"\n")), add("swarm.backup", state.Bytes()), files.Close()); err != nil {
+		return err
+	}
+	if err := j.catalog.PutSwarm(ctx, archive.Bytes()); err != nil {
+		return err
+	}
+	j.say("Saved the swarm's state.")
+	return nil
+}
+
+func nameOf(o store.Object) string { return store.Annotations(o).GetName() }

@@ -1,0 +1,178 @@
+package snapshotapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/resource"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
+)
+
+// scheduleInterval is the time between two looks at the schedule.
+const scheduleInterval = 5 * time.Second
+
+// work is what a job writes to the repository.
+type work struct {
+	stacks        []string
+	swarm, upkeep bool
+}
+
+// Run does the work that is due while this manager leads, until ctx is done. Work stays due until its result is stored,
+// so the next leader repeats what this one has not finished.
+func (s *Server) Run(ctx context.Context) {
+	// The pause grows only while results cannot be stored, as on a full disk.
+	pause := backoff.Backoff{Min: scheduleInterval, Max: snapshot.RetryPause}
+	for pause.Wait(ctx) == nil {
+		if due := s.due(); len(due.stacks) > 0 || due.swarm || due.upkeep {
+			j := &job{Server: s, isScheduled: true, emit: s.log}
+			err := j.write(ctx, due)
+			if err != nil && ctx.Err() == nil {
+				s.Logger.Warn("the schedule of snapshots was not met", "err", err)
+			}
+			if errors.Is(err, errNotRecorded) {
+				continue
+			}
+		}
+		pause.Reset()
+	}
+}
+
+func (s *Server) log(e snapshot.Event) {
+	if e.Bytes == 0 {
+		s.Logger.Info(e.Text)
+	}
+}
+
+func (s *Server) due() (w work) {
+	replica := s.Node.Store()
+	if replica == nil || !s.Node.Leads() {
+		return w
+	}
+	o, now := overviewOf(replica.View()), time.Now()
+	isDue := func(status snapshot.Status) bool { return !status.Due.IsZero() && !status.Due.After(now) }
+	maps.DeleteFunc(o.Stacks, func(_ string, status snapshot.Status) bool { return !isDue(status) })
+	return work{stacks: slices.Sorted(maps.Keys(o.Stacks)), swarm: isDue(o.Swarm), upkeep: isDue(o.Upkeep)}
+}
+
+func (j *job) create(ctx context.Context, r snapshot.CreateRequest) error {
+	view, err := j.view(ctx)
+	if err := errors.Join(err, checkStacks(ctx, r.Stacks...)); err != nil {
+		return err
+	}
+	w := work{stacks: slices.Compact(slices.Sorted(slices.Values(r.Stacks)))}
+	if len(w.stacks) == 0 {
+		w.stacks, w.swarm = slices.Sorted(maps.Keys(overviewOf(view).Stacks)), access.UserOf(ctx).IsAdmin()
+		w.stacks = slices.DeleteFunc(w.stacks, func(stack string) bool { return checkStacks(ctx, stack) != nil })
+	}
+	dockerapi.Identify(ctx, "", strings.Join(w.stacks, ","))
+	return j.write(access.WithUser(ctx, nil), w)
+}
+
+// write does each part of some work, whether or not the others fail, and records the results.
+func (j *job) write(ctx context.Context, w work) error {
+	if !j.writing.TryAcquire(1) {
+		j.say("Waiting for other work on the repository.")
+		if err := j.writing.Acquire(ctx, 1); err != nil {
+			return err
+		}
+	}
+	defer j.writing.Release(1)
+	openErr := j.open(ctx, nil)
+	if openErr == nil {
+		_, openErr = j.catalog.Ask(ctx, "unlock") // this removes only the locks of programs that have ended
+	}
+	if openErr != nil && (!j.isScheduled || j.settings == nil) {
+		return openErr
+	}
+	var failures []error
+	for _, s := range j.steps(w) {
+		result, err := snapshot.Status{Time: time.Now().UTC()}, openErr
+		if err == nil {
+			limited, cancel := context.WithTimeoutCause(ctx, catalog.SaveLimit, fmt.Errorf("it has not ended within %s", catalog.SaveLimit))
+			err = s.do(limited, &result)
+			cancel()
+		}
+		if err != nil {
+			failures, result.Error = append(failures, fmt.Errorf("cannot %s: %w", s.title, err)), err.Error()
+		}
+		if ctx.Err() == nil && (err == nil || j.isScheduled) { // the user of a command sees its failure
+			failures = append(failures, j.record(ctx, s, result))
+		}
+	}
+	return errors.Join(failures...)
+}
+
+// step is a part of some work that has a status of its own.
+type step struct {
+	title string
+	do    func(ctx context.Context, result *snapshot.Status) error
+	store func(r *snapshot.Record, result snapshot.Status)
+}
+
+func (j *job) steps(w work) (all []step) {
+	for _, stack := range w.stacks {
+		all = append(all, step{
+			title: "save the stack " + stack,
+			do:    func(ctx context.Context, result *snapshot.Status) error { return j.saveStack(ctx, stack, result) },
+			store: func(r *snapshot.Record, result snapshot.Status) { r.Stacks[stack] = after(r.Stacks[stack], result) },
+		})
+	}
+	if w.swarm {
+		all = append(all, step{
+			title: "save the swarm's state",
+			do:    func(ctx context.Context, _ *snapshot.Status) error { return j.saveSwarm(ctx) },
+			store: func(r *snapshot.Record, result snapshot.Status) { r.Swarm = after(r.Swarm, result) },
+		})
+	}
+	if w.upkeep {
+		all = append(all, step{
+			title: "check and prune the repository",
+			do: func(ctx context.Context, s *snapshot.Status) error {
+				return j.catalog.Maintain(ctx, j.settings.Keep, s.Time)
+			},
+			store: func(r *snapshot.Record, result snapshot.Status) { r.Upkeep = after(r.Upkeep, result) },
+		})
+	}
+	return all
+}
+
+// after returns a status after an attempt. It keeps the newest success.
+func after(old, result snapshot.Status) snapshot.Status {
+	if result.Error != "" || old.Time.After(result.Time) && old.Time.Before(time.Now()) {
+		result.Time, result.ID = old.Time, old.ID
+	}
+	result.Tried = time.Now().UTC()
+	return result
+}
+
+var errNotRecorded = errors.New("the swarm has not recorded the result")
+
+func (j *job) record(ctx context.Context, s step, result snapshot.Status) error {
+	err := j.change(ctx, func(ctx context.Context, v *store.View, control swarmv1.ControlClient) error {
+		if now := snapshot.SettingsOf(v.Secrets.ByName(snapshot.SettingsName)); now == nil || now.RepositoryID != j.settings.RepositoryID {
+			return errors.New("it no longer uses that repository")
+		}
+		stored, stacks := v.Resources.ByName(snapshot.RecordName), overviewOf(v).Stacks
+		r := j.settings.RecordOf(stored)
+		s.store(&r, result)
+		maps.DeleteFunc(r.Stacks, func(name string, _ snapshot.Status) bool { return stacks[name].Due.IsZero() })
+		value, _ := json.Marshal(r) // it cannot fail
+		return resource.Replace(ctx, control, snapshot.RecordKind, snapshot.RecordName, stored, value)
+	})
+	if err != nil {
+		return fmt.Errorf("%w: %w", errNotRecorded, err)
+	}
+	return nil
+}
