@@ -51,7 +51,12 @@ func (c *Client) run(ctx context.Context, in io.Reader, out io.Writer, args ...s
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, exitTime
 	runtime.LockOSThread() // the end of the thread that has started restic would kill it
 	defer runtime.UnlockOSThread()
-	if err := cmd.Run(); err != nil {
+	if err = cmd.Start(); err == nil {
+		// When memory runs out, the kernel should rather kill restic than a database. Other systems lack this file.
+		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("500"), 0o600)
+		err = cmd.Wait()
+	}
+	if err != nil {
 		return said.explain(cmp.Or(context.Cause(ctx), err))
 	}
 	learned, err := os.ReadFile(filepath.Join(dir, knownHostsFile))

@@ -129,14 +129,17 @@ func (j *job) lastStacks(ctx context.Context) (stacks []string, _ error) {
 
 func commandOf(r snapshot.RestoreRequest, manifests []*catalog.Manifest) string {
 	var args []string
-	if r.From != nil {
-		args = append(args, "--from", "REPOSITORY") // all viewers see the label
+	for _, m := range manifests {
+		args = append(args, m.ID)
 	}
 	if r.As != "" {
 		args = append(args, "--as", r.As)
 	}
-	for _, m := range manifests {
-		args = append(args, m.ID)
+	if r.Node != "" {
+		args = append(args, "--node", r.Node)
+	}
+	if r.From != nil {
+		args = append(args, "--from", "REPOSITORY") // all viewers see the label
 	}
 	return skeplabel.HeldByRestore + strings.Join(args, " ")
 }

@@ -1,0 +1,82 @@
+//go:build linux
+
+package catalog_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/lib/restic"
+	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func save(t *testing.T, c *catalog.Catalog, stack, id string) {
+	t.Helper()
+	m := &catalog.Manifest{Summary: snapshot.Summary{ID: id, Stack: stack, Time: time.Now()}}
+	m.Objects.StoreSnapshot, m.Homes = new(swarmv1.StoreSnapshot), []*catalog.Home{{File: catalog.DataFile(m, 0)}}
+	must(t, c.PutPart(t.Context(), m.Homes[0].File, func(_ context.Context, to io.Writer) error {
+		_, err := io.WriteString(to, id)
+		return err
+	}))
+	must(t, c.PutManifest(t.Context(), m))
+}
+
+func TestCatalog_expiresOnlyItsOwnSnapshots_andListsOnlyWholeOnes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("each run of restic takes half a second")
+	}
+	labtest.Program(t, "restic")
+	ctx, dir := t.Context(), t.TempDir()
+	client := &restic.Client{Repository: restic.Repository{Address: dir, Password: "p"}, RunDir: t.TempDir(), CacheDir: t.TempDir()}
+	_, err := client.Init(ctx)
+	must(t, err)
+	const stack = "a, b/&c"
+	c := &catalog.Catalog{Client: client, Swarm: "own"}
+	save(t, &catalog.Catalog{Client: client, Swarm: "former"}, stack, "1")
+	save(t, c, stack, "2")
+	save(t, c, stack, "3")
+	broken := errors.New("the node has lost its power")
+	err = c.PutPart(ctx, "cut.tar", func(_ context.Context, to io.Writer) error {
+		_, err := to.Write(make([]byte, 4<<20)) // more than a pipe holds, so restic has its lock
+		return errors.Join(err, broken)
+	})
+	if !errors.Is(err, broken) {
+		t.Fatal(err)
+	}
+
+	must(t, c.Maintain(ctx, "last=1", time.Now().Add(2*catalog.SaveLimit)))
+	stored, err := c.Snapshots(ctx)
+	must(t, err)
+	if len(stored) != 4 || c.Find("1") == nil || c.Find("2") != nil {
+		t.Fatalf("the repository has %v", stored)
+	}
+	m, err := c.Manifest(ctx, c.Find(stack))
+	must(t, err)
+	var data bytes.Buffer
+	if must(t, c.ReadPart(ctx, m.Homes[0].File, &data)); data.String() != "3" {
+		t.Errorf("the newest snapshot has %q", &data)
+	}
+
+	part := slices.IndexFunc(stored, func(s restic.Snapshot) bool { return s.Paths[0] == "/"+m.Homes[0].File })
+	must(t, os.Remove(filepath.Join(dir, "snapshots", stored[part].ID)))
+	if must(t, c.Load(ctx)); c.Find("3") != nil {
+		t.Error("a snapshot is listed without its data")
+	}
+}

@@ -1,0 +1,45 @@
+package snapshot_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
+)
+
+func TestOverviewOf_saysWhenAStackIsDue(t *testing.T) {
+	settings := &swarmv1.Secret{Spec: &swarmv1.SecretSpec{
+		Data: []byte(`{"RepositoryID": "r", "Schedule": "0 3 * * *", "Since": "2027-01-01T12:00:00Z"}`),
+	}}
+	services := slices.Values([]*swarmv1.Service{{
+		Meta: &swarmv1.Meta{CreatedAt: timestamppb.New(time.Date(2027, 1, 5, 12, 0, 0, 0, time.UTC))},
+		Spec: &swarmv1.ServiceSpec{Annotations: &swarmv1.Annotations{Labels: map[string]string{swarmv1.LabelStack: "shop"}}},
+	}})
+	for record, want := range map[string]string{
+		``: "2027-01-06 03:00:00",
+		`{"RepositoryID": "r", "Stacks": {"shop": {"Tried": "2027-01-08T03:01:00Z"}}}`:                  "2027-01-09 03:00:00",
+		`{"RepositoryID": "r", "Stacks": {"shop": {"Tried": "2027-01-08T03:01:00Z", "Error": "full"}}}`: "2027-01-08 03:31:00",
+		`{"RepositoryID": "other", "Stacks": {"shop": {"Tried": "2027-01-08T03:01:00Z"}}}`:              "2027-01-06 03:00:00",
+	} {
+		o := snapshot.OverviewOf(settings, &swarmv1.Resource{Payload: &anypb.Any{Value: []byte(record)}}, services)
+		if got := o.Stacks["shop"].Due.UTC().Format(time.DateTime); got != want {
+			t.Errorf("%s: due at %s, want %s", record, got, want)
+		}
+	}
+}
+
+func TestKeepFlags_refusesWhatWouldKeepNothing(t *testing.T) {
+	if flags, err := snapshot.KeepFlags("within=1m2d, daily=7"); err != nil || !slices.Equal(flags, []string{"--keep-within=1m2d", "--keep-daily=7"}) {
+		t.Errorf("got %v, %v", flags, err)
+	}
+	for _, keep := range []string{"", "7", "last=0", "within=0d", "tag=x", "daily=7 --prune", "daily=7,"} {
+		if _, err := snapshot.KeepFlags(keep); err == nil {
+			t.Errorf("%q is accepted", keep)
+		}
+	}
+}
