@@ -116,7 +116,7 @@ func newVolumeImportCommand() *cobra.Command {
 		Short: "Replace the data of a volume by a tar archive",
 		Long: `Replace the data of a volume by a tar archive.
 
-The archive is an export, or any tar or tar.gz file. It is imported whole or not at all,
+The archive is an export, or a tar or tar.gz file. It is imported whole or not at all,
 and the former data stays as an older copy. No container may use the volume meanwhile.
 Tasks that wait for the volume then start.
 
@@ -184,6 +184,9 @@ func printImported(progress *volumetext.Progress, name string, result volumestat
 	}
 	if result.FormerHome != "" {
 		progress.Printf("Any data on %s is now an older copy.", result.FormerHome)
+	}
+	if result.Warning != "" {
+		progress.Printf("Warning: %s", result.Warning)
 	}
 }
 

@@ -75,6 +75,7 @@ const onPath = "path-"
 
 const (
 	errorTrailer      = "Skep-Error"
+	warningHeader     = "Skep-Warning"
 	frozenTrailer     = "Skep-Frozen"
 	noSnapshotTrailer = "Skep-No-Snapshot"
 )

@@ -24,6 +24,8 @@ type Files struct {
 	Archive io.Reader
 	// Interrupt ends a blocked read of Archive.
 	Interrupt func()
+	// Warn, which may be nil, gets volumestatus.Imported.Warning.
+	Warn func(text string)
 }
 
 // SendFiles writes files into a volume, and returns volumestatus.FilesResponse.Kept.
@@ -66,6 +68,9 @@ func (n Node) upload(ctx context.Context, r *http.Request, files Files, patience
 	}
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), explainUnsupported(err))
+	}
+	if files.Warn != nil {
+		files.Warn(PlainText(resp.Header.Get(warningHeader)))
 	}
 	return nil
 }

@@ -113,19 +113,12 @@ func (s *Server) receive(ctx context.Context, stream *bufio.Reader, name, attemp
 	if err := v.checkUserMapping(source.UserMapping); err != nil {
 		return err
 	}
-	_, reserve, err := v.space()
-	if err != nil {
-		return err
-	}
 	data, err := s.stageFor(ctx, v, attempt, source.Labels)
 	if err != nil {
 		return err
 	}
-	if err := archive.Extract(ctx, stream, data.dir, reserve); err != nil {
-		return err
-	}
-	data.labels, data.complete = source.Labels, !source.Live
-	return nil
+	data.complete = !source.Live // the caller drops the data after an error
+	return archive.Extract(ctx, stream, data.dir, data.reserve)
 }
 
 // stageFor makes an empty staging directory on the file system of a volume. labels are for a new volume.
@@ -142,7 +135,9 @@ func (s *Server) stageFor(ctx context.Context, v *volume, attempt string, labels
 	if err == nil && v.path != "" {
 		err = stageElsewhere(filepath.Dir(v.path), data.dir)
 	}
-	return data, err
+	_, reserve, spaceErr := v.space()
+	data.labels, data.reserve = labels, reserve
+	return data, cmp.Or(err, spaceErr)
 }
 
 var errGone = errdefs.ErrConflict.WithMessage("the copied data is gone; its skep daemon may have restarted")
@@ -154,12 +149,11 @@ func (s *Server) receiveChanges(ctx context.Context, stream *bufio.Reader, name,
 		return errGone
 	}
 	var source header
-	_, reserve, err := spaceOf(data.dir)
-	if err := cmp.Or(err, readHeader(stream, &source)); err != nil {
+	if err := readHeader(stream, &source); err != nil {
 		return err
 	}
 	data.complete = !source.Live // the caller drops the data after an error
-	return archive.Extract(ctx, stream, data.dir, reserve)
+	return archive.Extract(ctx, stream, data.dir, data.reserve)
 }
 
 func readHeader(stream *bufio.Reader, head any) error {

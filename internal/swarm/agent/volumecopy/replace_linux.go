@@ -22,13 +22,10 @@ import (
 type replacement struct {
 	*Server
 	archive.Destination
-	name   string
-	labels map[string]string // for a new volume
-	former localvolume.Former
-	// setsAside is Part.SetsAside.
-	setsAside bool
-	// end lets the next operation on the volume begin.
-	end func()
+	name      string
+	labels    map[string]string // for a new volume
+	former    localvolume.Former
+	setsAside bool // see Part
 }
 
 // serveImport answers opImport, or one of its halves. All parts are staged, and the archive is checked, before any is
@@ -44,18 +41,29 @@ func (s *Server) serveImport(w http.ResponseWriter, r *http.Request, step string
 		op.cancel = cancel
 	}
 	labels := stackLabel(map[string]string{swarmv1.LabelStack: query.Get("stack")})
+	removeAfterFailure := func(next *replacement) {
+		if err != nil {
+			next.removeData()
+		}
+	}
 	var all []*replacement
 	destinations := map[string]archive.Destination{}
 	for _, part := range parts {
-		next := &replacement{Server: s, name: part.Name, labels: labels, setsAside: part.SetsAside}
-		if err := next.begin(ctx, op); err != nil {
+		if err := checkName(part.Name); err != nil {
 			return err
 		}
-		defer func() { next.finish(step == opImport || step == opImportStage && err != nil) }()
+		end, err := s.staging.begin(ctx, part.Name, op, isImport)
+		if err != nil {
+			return err
+		}
+		defer end()
+		next := &replacement{Server: s, name: part.Name, labels: labels, setsAside: part.SetsAside}
+		next.Warn = func(text string) { w.Header().Set(warningHeader, text) }
 		if step == opImportCommit {
 			err = next.resume(op.attempt)
 		} else {
 			err = next.prepare(ctx, op.attempt, step == opImportStage)
+			defer removeAfterFailure(next)
 		}
 		if err != nil {
 			return err
@@ -105,21 +113,8 @@ func stackLabel(labels map[string]string) map[string]string {
 	return map[string]string{swarmv1.LabelStack: labels[swarmv1.LabelStack]}
 }
 
-// begin waits until op is the only operation on the volume. It ends an opImportStage, whose manager may be gone.
-func (r *replacement) begin(ctx context.Context, op operation) (err error) {
-	if err = checkName(r.name); err == nil {
-		r.end, err = r.staging.begin(ctx, r.name, op, func(other string) bool { return strings.HasPrefix(other, importMark) })
-	}
-	return err
-}
-
-// finish ends the operation.
-func (r *replacement) finish(removesData bool) {
-	if removesData {
-		r.removeData()
-	}
-	r.end()
-}
+// isImport selects the operations that a replacement ends: the manager of an opImportStage may be gone.
+func isImport(attempt string) bool { return strings.HasPrefix(attempt, importMark) }
 
 // removeData removes the volume's staged data, of any attempt.
 func (r *replacement) removeData() {
@@ -139,7 +134,7 @@ func (r *replacement) check(ctx context.Context, mayBeUsed bool) (*volume, error
 		return nil, err
 	}
 	switch former, _ := localdata.Examine(v.dataDir()); {
-	case v.path == "" && v.lacksExchange():
+	case v.path == "" && !former.Empty && v.lacksExchange():
 		err = immovableError(noExchange)
 	case v.path != "" && !former.Empty && !r.setsAside:
 		err = immovableError(r.name + " has files there that are no known copy of this data; move it away first")
@@ -170,10 +165,8 @@ func (r *replacement) prepare(ctx context.Context, attempt string, mayBeUsed boo
 	if err != nil {
 		return err
 	}
-	data.labels = r.labels
-	r.Dir, r.Volume, r.Owner = data.dir, v.dataDir(), v.owner()
-	_, r.Reserve, err = v.space()
-	return err
+	r.Dir, r.Reserve, r.Volume, r.Owner = data.dir, data.reserve, v.dataDir(), v.owner()
+	return nil
 }
 
 func (r *replacement) tree() string { return filepath.Join(r.Dir, archive.TreeName) }

@@ -60,16 +60,14 @@ func (s *Server) seed(r *http.Request, name, attempt string) (err error) {
 	if cmp.Or(v.userMapping, "off") != source.UserMapping {
 		return v.checkUserMapping(source.UserMapping)
 	}
-	_, reserve, spaceErr := v.space()
 	data, err := s.stageFor(ctx, v, attempt, source.Labels)
-	if err := cmp.Or(spaceErr, err); err != nil {
+	if err != nil {
 		return err
 	}
-	data.labels = source.Labels
-	if !s.cloneSeed(ctx, v.storage, name, data.dir, reserve) {
+	if !s.cloneSeed(ctx, v.storage, name, data.dir, data.reserve) {
 		return immovableError("it has no earlier copy")
 	}
-	return archive.Describe(ctx, data.dir, reserve)
+	return archive.Describe(ctx, data.dir, data.reserve)
 }
 
 // seed makes the spare the base for a round from a home that has no index of it, and returns its new generation.

@@ -45,6 +45,7 @@ type stagedData struct {
 	isOptional bool // it only saves work, so it is given up when its disk is nearly full
 	attempt    string
 	labels     map[string]string
+	reserve    int64 // the bytes that must stay free on its disk
 	complete   bool
 	// expendable is localvolume.Pass.Expendable.
 	expendable int64

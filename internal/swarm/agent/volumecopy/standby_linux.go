@@ -348,11 +348,13 @@ func (b standby) install(ctx context.Context, asOlder, setsAside bool, replaces 
 		if asOlder {
 			name, labels = localvolume.OlderName(name, m.Time), stackLabel(labels)
 		}
-		next := &replacement{Server: b.Server, name: name, labels: labels, setsAside: setsAside}
-		if err := next.begin(ctx, operation{}); err != nil {
+		end, err := b.staging.begin(ctx, name, operation{}, isImport)
+		if err != nil {
 			return m.Time, err
 		}
-		defer next.finish(true)
+		defer end()
+		next := &replacement{Server: b.Server, name: name, labels: labels, setsAside: setsAside}
+		defer next.removeData()
 		if err := next.prepare(ctx, "", false); err != nil {
 			return m.Time, err
 		}

@@ -45,6 +45,8 @@ func (s Router) importTar(w http.ResponseWriter, r *http.Request, vars map[strin
 			}
 			files.Stack = cmp.Or(files.Stack, record.Stack)
 		}
+		var warning string
+		files.Warn = func(text string) { warning = text }
 		var older map[string]string
 		err = s.Engines.OnNode(ctx, to.ID, func(ctx context.Context, n volumecopy.Node) (err error) {
 			older, err = n.Import(ctx, files, parts)
@@ -57,12 +59,12 @@ func (s Router) importTar(w http.ResponseWriter, r *http.Request, vars map[strin
 			return nil, refuse(files.Volume, "the data is imported on %s, but may not be the current copy: %s; "+
 				"then run skep volume use VOLUME %[1]s for each volume", to, status.Convert(err).Message())
 		}
-		return describeImport(records, to, older), nil
+		return describeImport(records, to, older, warning), nil
 	})
 }
 
 // describeImport returns the result of an import. The records are from before it.
-func describeImport(records []*localvolume.Record, to localvolume.Node, older map[string]string) volumestatus.Imported {
+func describeImport(records []*localvolume.Record, to localvolume.Node, older map[string]string, warning string) volumestatus.Imported {
 	results := map[string]volumestatus.Imported{}
 	for _, r := range records {
 		result := volumestatus.Imported{Node: volumestatus.Node{ID: to.ID, Hostname: to.Hostname}, Older: older[r.Name]}
@@ -74,7 +76,7 @@ func describeImport(records []*localvolume.Record, to localvolume.Node, older ma
 	}
 	first := results[records[0].Name]
 	delete(results, records[0].Name)
-	first.With = results
+	first.With, first.Warning = results, warning
 	return first
 }
 

@@ -43,6 +43,8 @@ type Imported struct {
 	New bool `json:",omitempty"`
 	// FormerHome is set if the volume had another home.
 	FormerHome string `json:",omitempty"`
+	// Warning says what is unusual about the archive. It may be empty.
+	Warning string `json:",omitempty"`
 	// With has the results for the volumes in the parameter "with", by name.
 	With map[string]Imported `json:",omitempty"`
 }

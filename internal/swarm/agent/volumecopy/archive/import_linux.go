@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
 )
 
 // maxPadding is the most bytes that may follow the end of a tar archive.
@@ -82,7 +84,7 @@ type importer struct {
 	// prefix is the volume's directory in the archive, with a slash at its end. It is empty for the whole archive.
 	prefix string
 	// needsSum is set from the first entry of an export until its checksum.
-	needsSum, hasEntries bool
+	needsSum, hasEntries, lacksRoot bool
 }
 
 // add handles one entry. wantSum is the comment that it has if it is the last one of an intact export.
@@ -128,13 +130,19 @@ func (in *importer) add(h *tar.Header, content io.Reader, wantSum string) error 
 	return withName(fmt.Sprintf("%.200s", h.Name), err)
 }
 
-// unpackWithParents also creates the directories that an archive does not list, as tar does.
+// unpackWithParents also creates the directories that an archive does not list, as tar does. The root then stays as
+// that of the volume.
 func (in *importer) unpackWithParents(h *tar.Header, content io.Reader) error {
 	err := in.unpack(h, content, nil)
 	if !errors.Is(err, fs.ErrNotExist) || h.Name == "." {
 		return err
 	}
 	parent := &tar.Header{Typeflag: tar.TypeDir, Name: path.Dir(h.Name), Mode: 0o755, ModTime: time.Now().Truncate(time.Second)}
+	in.lacksRoot = in.lacksRoot || parent.Name == "."
+	var st unix.Stat_t
+	if parent.Name == "." && unix.Stat(in.Volume, &st) == nil {
+		parent.Mode, parent.Uid, parent.Gid = int64(st.Mode), max(int(st.Uid)-in.RootUID, 0), max(int(st.Gid)-in.RootGID, 0)
+	}
 	return cmp.Or(in.unpackWithParents(parent, nil), in.unpack(h, content, nil))
 }
 
@@ -150,6 +158,12 @@ func (in *importer) finish(rest io.Reader) error {
 		return damaged("its checksum is missing")
 	case !in.hasEntries:
 		return damaged("it has no entries")
+	}
+	if in.lacksRoot && in.Warn != nil {
+		if top, _ := os.ReadDir(path.Join(in.Dir, TreeName)); len(top) == 1 && top[0].IsDir() {
+			in.Warn(fmt.Sprintf("all data is in the directory %.80q within the volume. If it belongs at the top, unpack "+
+				"the archive as root, and import the output of tar -cC DIRECTORY .", top[0].Name()))
+		}
 	}
 	return in.sync()
 }

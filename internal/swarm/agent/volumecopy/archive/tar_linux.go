@@ -24,6 +24,10 @@ const (
 // Owner has the first IDs of an engine's userns-remap, or zeros. Tar archives have the IDs that containers see.
 type Owner struct{ RootUID, RootGID int }
 
+// isMapped reports whether an archive can have an ID. The machine's root, which creates mount points, counts as the
+// root of containers.
+func isMapped(id uint32, root int) bool { return root == 0 || id == 0 || id-uint32(root) < 1<<16 }
+
 // WriteTar writes trees as an export. A single tree is at the top of the archive. Each of several trees is in a directory
 // with its name. WriteTar calls confirm after the last file. If that fails, the archive stays incomplete.
 func WriteTar(ctx context.Context, w io.Writer, contents Contents, roots []string, owner Owner, confirm func() error) error {
@@ -32,14 +36,14 @@ func WriteTar(ctx context.Context, w io.Writer, contents Contents, roots []strin
 		Writer: tar.NewWriter(io.MultiWriter(sum, out)), Owner: owner,
 		links: map[inode]string{}, buf: make([]byte, bufferSize),
 	}
-	top := &tar.Header{Typeflag: tar.TypeDir, Name: "./", Mode: 0o755, ModTime: time.Now(), PAXRecords: map[string]string{}}
-	if len(roots) == 1 {
-		f, err := openRoot(roots[0], t.buf)
-		if err != nil {
-			return err
-		}
-		top = t.header(f, ".")
-		f.close()
+	first, err := openRoot(roots[0], t.buf)
+	if err != nil {
+		return err
+	}
+	top := t.header(first, ".")
+	first.close()
+	if len(roots) > 1 { // without the present time, so that the same data gives the same archive
+		top = &tar.Header{Typeflag: tar.TypeDir, Name: "./", Mode: 0o755, ModTime: top.ModTime, PAXRecords: map[string]string{}}
 	}
 	list, _ := json.Marshal(contents.Names) // it cannot fail
 	top.PAXRecords[commentRecord] = exportComment + string(list)
@@ -103,6 +107,10 @@ func (t *tarWriter) writeAndClose(ctx context.Context, f *openFile, name string)
 	cache := guardCache(f)
 	defer cache.close()
 	h := t.header(f, name)
+	if !isMapped(f.attributes.uid, t.RootUID) || !isMapped(f.attributes.gid, t.RootGID) {
+		return fmt.Errorf("its owner %d:%d is outside the 65,536 IDs of the engine's userns-remap; change the owner, or "+
+			"copy the data by hand", f.attributes.uid, f.attributes.gid)
+	}
 	if name != "." {
 		err = t.WriteHeader(h)
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -163,5 +164,49 @@ func TestImport_stagesSeveralVolumesInOneReading(t *testing.T) {
 	err := Import(t.Context(), bytes.NewReader(exportOf(t, []string{"b"}, b)), to)
 	if err == nil || !strings.Contains(err.Error(), "no export of several") {
 		t.Errorf("one volume for two destinations: %v", err)
+	}
+}
+
+func TestImport_keepsTheRootThatAnArchiveLacksAndWarnsOfASingleDirectory(t *testing.T) {
+	source, volume := memoryDir(t, ""), memoryDir(t, "")
+	must(t, errors.Join(os.MkdirAll(source+"/db/base", 0o755), os.Chmod(source, 0o751), writeAt(source+"/db/rows", nil, 0)))
+	must(t, errors.Join(os.Chown(volume, 100999, 100999), os.Chmod(volume, 0o700)))
+	type result struct {
+		owner, mode uint32
+		warns       bool
+	}
+	for args, want := range map[string]result{
+		"-c .":             {100000, 0o751, false},
+		"-c db":            {100999, 0o700, true},
+		"-cC db base rows": {100999, 0o700, false},
+		"-cC db rows":      {100999, 0o700, false},
+	} {
+		create := exec.CommandContext(t.Context(), "tar", strings.Fields(args)...)
+		create.Dir = source
+		archive, err := create.Output()
+		must(t, err)
+		warns := false
+		to := Destination{Dir: memoryDir(t, ""), Volume: volume, Owner: Owner{100000, 100000}, Warn: func(string) { warns = true }}
+		must(t, Import(t.Context(), bytes.NewReader(archive), map[string]Destination{"data": to}))
+		var st syscall.Stat_t
+		must(t, syscall.Stat(filepath.Join(to.Dir, TreeName), &st))
+		if got := (result{st.Uid, st.Mode & 0o7777, warns}); got != want {
+			t.Errorf("tar %s: %+v, want %+v", args, got, want)
+		}
+	}
+}
+
+func TestWriteTar_refusesOwnersThatContainersCannotHave(t *testing.T) {
+	source := memoryDir(t, "")
+	must(t, writeAt(source+"/rows", nil, 0))
+	for id, isFine := range map[int]bool{0: true, 999: false, 100000: true, 165535: true, 165536: false} {
+		for _, owner := range [][2]int{{id, 100000}, {100000, id}} {
+			must(t, os.Chown(source+"/rows", owner[0], owner[1]))
+			exportOf(t, []string{"data"}, source) // without userns-remap
+			err := WriteTar(t.Context(), new(bytes.Buffer), Contents{}, []string{source}, Owner{100000, 100000}, t.Context().Err)
+			if (err == nil) != isFine {
+				t.Errorf("owner %v: %v", owner, err)
+			}
+		}
 	}
 }

@@ -19,6 +19,8 @@ type Destination struct {
 	Dir, Volume string
 	Reserve     int64
 	Owner
+	// Warn, which may be nil, is told if an archive may have its data at the wrong place.
+	Warn func(text string)
 }
 
 // unpacker creates the entries of a tar archive.
