@@ -130,7 +130,9 @@ func wantOnlyReads(t *testing.T, api *fakeAPI) {
 }
 
 func TestLists_printJSONEvenIfTheyAreEmpty(t *testing.T) {
-	useManager(t, map[string]string{"/services": shopServices, "/skep/networks": `{"Networks":[{}]}`})
+	useManager(t, map[string]string{
+		"/services": shopServices, "/skep/networks": `{"Networks":[{}]}`, "/snapshots/list": `{"Done":true}`,
+	})
 	dir := composetest.Write(t, map[string]string{"engines": ""})
 	args := map[string]string{"history": "shop", "list": "file://" + dir + "/engines"}
 	eachCommand(t, cli.Command(), func(t *testing.T, cmd *cobra.Command, line string) {
@@ -181,7 +183,7 @@ func TestCompletion_offersNames(t *testing.T) {
 
 func TestCompletion_offersFilesOnlyForPaths(t *testing.T) {
 	useManager(t, nil)
-	pathFlag := regexp.MustCompile(`(file|dir|directory|config|socket|cert|tlskey|put|load|data|audit-log|from-docker)$`)
+	pathFlag := regexp.MustCompile(`(file|dir|directory|config|socket|cert|tlskey|ssh-key|put|load|data|audit-log|from-docker)$`)
 	eachCommand(t, cli.Command(), func(t *testing.T, cmd *cobra.Command, line string) {
 		check := func(line string, isPath bool) {
 			if got := completions(t, line); strings.HasSuffix(got, ":4") == isPath {

@@ -6,7 +6,7 @@ import "github.com/spf13/cobra"
 // Commands returns the commands of this group.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
-		newSwarmDoctorCommand(), newNetCommand(), newBackupCommand(),
+		newSwarmDoctorCommand(), newNetCommand(), newSnapshotCommand(), newBackupCommand(),
 		newRestoreCommand(), newRecoverCommand(), newReconnectCommand(),
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -56,6 +57,32 @@ func (p *Progress) showCopy(copied, size int64) {
 		p.printOnce(fmt.Sprint(percent/10), "Copying "+amount)
 	}
 	p.ShowWait(fmt.Sprintf("Copying [%-*s] %s", progressBarWidth, strings.Repeat("=", percent*progressBarWidth/100), amount))
+}
+
+// ShowEvent prints an event of a snapshot. Without a terminal, a transfer gets a line for each tenth, or each GiB if its
+// size is unknown.
+func (p *Progress) ShowEvent(e snapshot.Event) {
+	text := words.Printable(e.Text)
+	amount, step := Size(e.Bytes), e.Bytes>>30
+	if e.Total > e.Bytes {
+		amount, step = amount+" of "+Size(e.Total), 10*e.Bytes/max(e.Total, 1)
+	}
+	switch {
+	case e.Bytes > 0 && p.terminal:
+		p.ShowWait(fmt.Sprintf("%.55s: %s", text, amount)) // a line that wraps cannot be replaced
+	case e.Bytes > 0:
+		p.printOnce(fmt.Sprint(text, step), text+": "+amount)
+	case text != "":
+		p.printOnce(text, text)
+	}
+}
+
+// Write prints whole lines in place of the bar.
+func (p *Progress) Write(lines []byte) (int, error) {
+	p.ClearBar()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.out.Write(lines)
 }
 
 // ShowWait shows a line until the next one replaces it, only on a terminal.
