@@ -113,6 +113,7 @@ func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
 	p.planServices()
 	p.checkPorts()
 	p.noteInterruptions()
+	p.checkSnapshots()
 	p.planBuilds()
 	p.planLeftovers()
 	p.checkRole()

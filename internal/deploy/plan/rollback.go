@@ -41,6 +41,7 @@ func NewRollback(name string, release *history.Release, have *State) (*Plan, err
 	}
 	p.checkPorts()
 	p.noteInterruptions()
+	p.checkSnapshots()
 	p.noteUnrestored()
 	p.note("data does not go back, and no migration is undone")
 	p.checkRole()
