@@ -44,7 +44,7 @@ func writeLabels(w io.Writer) error {
 	}
 	err = page.Execute(w, map[string]any{
 		"Service": skeplabel.OnService, "Container": skeplabel.OnContainer, "Node": skeplabel.OnNode,
-		"Swarm": skeplabel.OnSwarm, "Engine": skeplabel.OnEngine, "SetBySkep": setBySkep,
+		"Swarm": skeplabel.OnSwarm, "Engine": skeplabel.OnEngine, "Volume": skeplabel.OnVolume, "SetBySkep": setBySkep,
 	})
 	if err == nil && len(remaining) > 0 {
 		return fmt.Errorf("labels.md.tmpl has no table for the labels of %q", slices.Collect(maps.Keys(remaining)))

@@ -22,6 +22,7 @@ func TopKeys() []Row {
 		{Keys: "services jobs", Text: "services of the swarm, named `STACK_NAME`, with `-` for a dot, cut to 63 characters"},
 		{Keys: "x-skep x-skep.standby x-skep.failover x-skep.data", Text: "[the labels `skep.NAME`](labels.md#services-of-a-swarm) " +
 			"for all services and jobs, except global ones and those with the policy `leave`. A service's own label wins"},
+		{Keys: "x-skep.snapshot", Text: "the label `skep.snapshot` for all services and jobs that lack it: with `false`, the stack is not saved"},
 		{Keys: "version", Text: "none, as in Compose"},
 		{Keys: "include include.path include.env_file include.project_directory", Text: asInCompose + ", for local files"},
 		{Keys: "networks networks.*.driver", Text: "networks of the swarm, with `-` for a dot. `bridge`, the default, becomes `overlay`"},

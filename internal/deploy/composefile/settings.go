@@ -15,7 +15,7 @@ import (
 const SettingsKey = "x-skep"
 
 // settingNames returns the keys below SettingsKey. Each stands for the service label skep.NAME.
-func settingNames() []string { return []string{"standby", "failover", "data"} }
+func settingNames() []string { return []string{"standby", "failover", "data", "snapshot"} }
 
 // readSettings sets StackLabels. Compose ignores all keys that begin with x-, so nothing else finds a mistake in them.
 func (p *Project) readSettings() (err error) {

@@ -117,13 +117,14 @@ func (w *workload) service() *Service {
 }
 
 // addStackLabels gives a service the labels of x-skep, if its data can have a home. That includes a service without
-// mounts, because its image may declare a volume. The service's own labels have priority.
+// mounts, because its image may declare a volume. The service's own labels have priority. All services get
+// skep.snapshot, because a stack is saved as long as one of them is.
 func (w *workload) addStackLabels() {
 	for label, value := range w.project.StackLabels {
 		if !w.target.ChoosesHomes() {
 			w.translator.refuse("this needs skep on all managers, in a version that knows it; upgrade them first", composefile.SettingsKey)
 		}
-		if w.hasPlaces() && w.spec.Labels[skeplabel.VolumePolicy] != string(skeplabel.VolumeLeave) {
+		if label == skeplabel.Snapshot || w.hasPlaces() && w.spec.Labels[skeplabel.VolumePolicy] != string(skeplabel.VolumeLeave) {
 			w.spec.Labels[label] = cmp.Or(w.spec.Labels[label], value)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 const mountsPath = containerPath + "Mounts"
@@ -83,7 +84,7 @@ func (u *User) checkVolumeOptions(o *swarmv1.Mount_VolumeOptions) error {
 	if path := o.GetSubpath(); path != "" && !filepath.IsLocal(path) {
 		return u.deny("set %s.VolumeOptions.Subpath to %q: use a relative path within the volume", mountsPath, path)
 	}
-	return u.checkLabels(onVolume, mountsPath+".VolumeOptions.Labels", o.GetLabels())
+	return u.checkLabels(skeplabel.OnVolume, mountsPath+".VolumeOptions.Labels", o.GetLabels())
 }
 
 // checkTmpfsOptions takes the stored form of the options: a list of lists in JSON.

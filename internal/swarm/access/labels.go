@@ -9,9 +9,6 @@ import (
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
-// onVolume is the kind of object for the labels of volumes, on which no label of skep has a meaning.
-const onVolume skeplabel.Object = "a volume"
-
 // labelOn is a row of the table of skeplabel.
 type labelOn struct {
 	name string
@@ -33,6 +30,8 @@ var deployerLabels = map[labelOn]bool{
 	{skeplabel.VolumePolicy, skeplabel.OnService}: true,
 	{skeplabel.Failover, skeplabel.OnService}:     true,
 	{skeplabel.Standby, skeplabel.OnService}:      true,
+	{skeplabel.Snapshot, skeplabel.OnService}:     true,
+	{skeplabel.Snapshot, skeplabel.OnVolume}:      true,
 	{skeplabel.SharedData, skeplabel.OnService}:   true,
 	{skeplabel.Data, skeplabel.OnService}:         true,
 	{skeplabel.Compose, skeplabel.OnService}:      true,

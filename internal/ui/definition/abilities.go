@@ -87,6 +87,9 @@ var choices = map[string]string{
 	skeplabel.VolumePolicy + "=wait":  "A replica waits for the data of its volume, or takes it along.",
 	skeplabel.VolumePolicy + "=leave": "A replica that cannot get to its volume starts without the data.",
 
+	skeplabel.Snapshot + "=true":  "The snapshots of its stack have its data.",
+	skeplabel.Snapshot + "=false": "Snapshots lack its data, unless a service that is saved mounts it too.",
+
 	skeplabel.SharedData + "=true":  "All replicas run on the node with their data.",
 	skeplabel.SharedData + "=false": "Replicas on different nodes have different data.",
 

@@ -96,6 +96,22 @@ func keepProtection(s, present *swarmv1.Service) {
 			delete(labelsOf(s), label)
 		}
 	}
+	keepOptOut(labelsOf(s), labelsOf(present))
+	for _, m := range s.GetSpec().GetTask().GetContainer().GetMounts() {
+		for _, now := range present.GetSpec().GetTask().GetContainer().GetMounts() {
+			if m.GetSource() == now.GetSource() && m.GetTarget() == now.GetTarget() {
+				keepOptOut(m.GetVolumeOptions().GetLabels(), now.GetVolumeOptions().GetLabels())
+			}
+		}
+	}
+}
+
+// keepOptOut copies the label skep.snapshot, or its absence. A mount without any labels stays so, and is saved.
+func keepOptOut(labels, present map[string]string) {
+	delete(labels, skeplabel.Snapshot)
+	if value, isSet := present[skeplabel.Snapshot]; isSet && labels != nil {
+		labels[skeplabel.Snapshot] = value
+	}
 }
 
 // joinStack gives a service that is created again the paths and the protection of the rest of its stack.

@@ -58,6 +58,7 @@ const (
 	OnEngine    Object = "an engine (labels in daemon.json)"
 	OnSwarm     Object = "the swarm"
 	OnNetwork   Object = "a network"
+	OnVolume    Object = "a volume"
 	OnContent   Object = "a config or secret"
 )
 
@@ -127,6 +128,10 @@ var table = []Label{
 		"whether [the standby takes over by itself](../operating/failover.md) when the home is lost, which gives up the " +
 			"newest writes. It needs `skep.standby`. The default is `manual`",
 		checkBy(oneOf(FailoverAuto, "manual"), checkFailover)},
+	{Snapshot, OnService, "`true`, `false`",
+		"with `false`, snapshots lack the data that only such services mount. A stack with only such services is not saved",
+		checkBy(oneOf("true", "false"), nil)},
+	{Snapshot, OnVolume, "`true`, `false`", "with `false`, snapshots lack its data", checkBy(oneOf("true", "false"), nil)},
 	{SharedData, OnService, "`true`, `false`",
 		"all replicas run at [the home of their data](../applications/volumes.md#the-five-rules), not only the first. " +
 			"With `start-first`, [an old and a new task write to it together](../applications/updates.md#services-with-data)",
