@@ -5,16 +5,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/history"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // ErrNoHistory is returned for Docker's swarm mode, and for managers of skep before 0.3.0.
@@ -164,4 +168,59 @@ func PrepareRollback(ctx context.Context, cfg Config, name string, number int) (
 	}
 	d.Plan, err = plan.NewRollback(name, &release, d.state)
 	return d, err
+}
+
+// Restore calls restore while no deploy of some stacks runs. It then records that in their histories, and waits for their
+// services. snapshots has the ID of a snapshot for each stack. cfg.Progress must be safe for concurrent use.
+func Restore(ctx context.Context, cfg Config, snapshots map[string]string, restore func(context.Context) error) error {
+	var all []*Deployment
+	do := func(ctx context.Context) error {
+		if err := restore(ctx); err != nil {
+			return err
+		}
+		failures := make([]error, len(all))
+		var waits sync.WaitGroup
+		for i, d := range all {
+			waits.Go(func() { failures[i] = d.awaitRestored(ctx, snapshots[d.stack.Name]) })
+		}
+		waits.Wait()
+		return errors.Join(failures...)
+	}
+	// All restores join the queues in the same order, so that two never wait for each other.
+	for _, name := range slices.Sorted(maps.Keys(snapshots)) {
+		d := &Deployment{cfg: cfg, api: cfg.API, stack: &stack.Stack{Name: name}, state: &plan.State{Target: stack.Target{Skep: true}}}
+		all = append(all, d)
+		inner := do
+		do = func(ctx context.Context) error { return d.inTurn(ctx, inner) }
+	}
+	return do(ctx)
+}
+
+// awaitRestored treats the stack's services as a deploy that has been sent. The managers start them in order.
+func (d *Deployment) awaitRestored(ctx context.Context, id string) error {
+	if err := d.read(ctx, d.readHistory, d.readServices); err != nil {
+		return fmt.Errorf("the stack %s is restored, but its services cannot be listed: %w", d.stack.Name, err)
+	}
+	d.Plan = &plan.Plan{Stack: d.stack.Name, Changes: true}
+	r := &rollout{Deployment: d}
+	sendNothing := func(context.Context, *step) (progress.Change, error) { return progress.Deployed, nil }
+	for _, name := range slices.Sorted(maps.Keys(d.state.Deployed)) {
+		if spec := d.state.Deployed[name]; spec.Labels[skeplabel.OneOff] == "" {
+			s := &plan.Service{Name: name, Action: "restore", Spec: spec, Fields: []plan.Field{{Path: "snapshot " + id}}}
+			d.Plan.Services = append(d.Plan.Services, s)
+			r.steps = append(r.steps, &step{Service: s, change: sendNothing})
+		}
+	}
+	end := d.begin(ctx)
+	err := d.withTimeout(ctx, r.run)
+	if ctx.Err() == nil {
+		r.report(ctx, err != nil)
+	}
+	if err != nil {
+		end(history.Failed)
+		return fmt.Errorf("the stack %s is restored, but not ready: %w", d.stack.Name, err)
+	}
+	end(history.OK)
+	d.printf("The stack %s runs.", d.stack.Name)
+	return nil
 }

@@ -3,17 +3,23 @@ package repaircmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/crypto/ssh"
+	"golang.org/x/term"
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/deploy"
+	"github.com/skep/skep/internal/lib/restic"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
@@ -54,6 +60,13 @@ Without REPOSITORY, the command changes only what its flags say, and prints the 
 		}
 		out := volumetext.NewProgress(cmd.OutOrStdout())
 		_, err = api.PostSnapshots(cmd.Context(), snapshot.SetupPath, request, out.ShowEvent)
+		if err != nil || request.Off {
+			return err
+		}
+		now, err := api.Snapshots(cmd.Context())
+		if err == nil {
+			out.Printf("Snapshots go to %s, with the schedule %q and the retention %s.", now.Repository, now.Schedule, now.Keep)
+		}
 		if err != nil || request.Repository == nil {
 			return err
 		}
@@ -68,21 +81,19 @@ Without REPOSITORY, the command changes only what its flags say, and prints the 
 }
 
 func newSnapshotListCommand() *cobra.Command {
-	var from string
-	var asJSON bool
 	cmd := command.WithClient(&cobra.Command{
 		Use: "ls [flags] [STACK...]", Aliases: []string{"list"}, Short: "List the snapshots",
 		Long: "List the snapshots in the repository, the oldest first.", Example: "  skep snapshot ls shop",
 	}, func(cmd *cobra.Command, api *skepclient.Client, stacks []string) (err error) {
 		request := snapshot.ListRequest{Stacks: stacks}
-		if request.From, err = readRepository(cmd, from); err != nil {
+		if request.From, err = readRepository(cmd, cmd.Flag("from").Value.String()); err != nil {
 			return err
 		}
 		found, err := api.PostSnapshots(cmd.Context(), snapshot.ListPath, request, volumetext.NewProgress(cmd.ErrOrStderr()).ShowEvent)
 		if err != nil {
 			return err
 		}
-		if asJSON {
+		if asJSON, _ := cmd.Flags().GetBool("json"); asJSON {
 			return command.PrintJSON(cmd, command.NonNil(found.Snapshots))
 		}
 		row := "%s\t%s\t%s\t%[4]s\n"
@@ -97,14 +108,13 @@ func newSnapshotListCommand() *cobra.Command {
 		}
 		return table.Flush()
 	})
-	cmd.Flags().StringVar(&from, "from", "", fromUsage)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array")
+	cmd.Flags().String("from", "", fromUsage)
+	cmd.Flags().Bool("json", false, "print a JSON array")
 	return withCredentials(cmd)
 }
 
 type snapshotRestoreFlags struct {
 	request snapshot.RestoreRequest
-	from    string
 	timeout time.Duration
 }
 
@@ -118,7 +128,7 @@ STACK stands for its newest snapshot. The data that is replaced stays as an olde
 		Example: `  skep snapshot restore --as trial shop
   skep snapshot restore --all --ssh-key backup.key --from sftp:backup@vault.example.com:skep`,
 	}, f.run)
-	cmd.Flags().StringVar(&f.from, "from", "", fromUsage)
+	cmd.Flags().String("from", "", fromUsage)
 	cmd.Flags().BoolVar(&f.request.All, "all", false, "restore all stacks that existed at the time of the newest snapshot")
 	cmd.Flags().StringVar(&f.request.As, "as", "", "rehearse in an isolated stack with this `NAME`, and leave the original alone")
 	cmd.Flags().StringVar(&f.request.Node, "node", "", "the hostname or ID of the `NODE` that gets all data")
@@ -137,7 +147,7 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 	case f.timeout <= 0:
 		return command.Usagef("--timeout must be more than 0")
 	}
-	if f.request.From, err = readRepository(cmd, f.from); err != nil {
+	if f.request.From, err = readRepository(cmd, cmd.Flag("from").Value.String()); err != nil {
 		return err
 	}
 	out := volumetext.NewProgress(cmd.OutOrStdout())
@@ -172,4 +182,89 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 		}
 		return err
 	})
+}
+
+const fromUsage = "read this `REPOSITORY` instead of the swarm's, with credentials as for setup"
+
+// credentialPrefixes has the prefixes of the variables for each kind of storage. It is never changed.
+var credentialPrefixes = map[string][]string{
+	"s3": {"AWS_", "RESTIC_AWS_"}, "azure": {"AZURE_"}, "b2": {"B2_"}, "gs": {"GOOGLE_"},
+	"swift": {"OS_", "ST_"}, "rclone": {"RCLONE_"}, "rest": {"RESTIC_REST_"},
+}
+
+// withCredentials adds the flags that readRepository reads.
+func withCredentials(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().String("ssh-key", "", "`FILE` with a private key for the SFTP server, without a passphrase")
+	cmd.Flags().String("password-file", "",
+		"`FILE` with the repository's password (default: $RESTIC_PASSWORD_FILE, $RESTIC_PASSWORD, or a prompt)")
+	return cmd
+}
+
+// readRepository returns the repository at an address with its credentials, or nil if the address is empty.
+func readRepository(cmd *cobra.Command, address string) (_ *restic.Repository, err error) {
+	kind, _, _ := strings.Cut(address, ":")
+	keyFile, passwordFile := cmd.Flag("ssh-key").Value.String(), cmd.Flag("password-file").Value.String()
+	switch {
+	case keyFile != "" && kind != "sftp":
+		return nil, command.Usagef("--ssh-key needs a repository that begins with sftp:")
+	case address == "" && (passwordFile != "" || cmd.Flags().Changed("from")):
+		return nil, command.Usagef("the address of the repository is missing")
+	case address == "":
+		return nil, nil
+	}
+	r := &restic.Repository{Address: address, Password: os.Getenv("RESTIC_PASSWORD"), Env: map[string]string{}}
+	for _, variable := range os.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+		if restic.IsCredential(name) && slices.ContainsFunc(credentialPrefixes[kind], hasPrefix) {
+			r.Env[name] = value
+		}
+	}
+	if keyFile != "" {
+		if r.SSHKey, err = readSSHKey(keyFile); err != nil {
+			return nil, fmt.Errorf("--ssh-key: %w", err)
+		}
+	}
+	if path := cmp.Or(passwordFile, os.Getenv("RESTIC_PASSWORD_FILE")); path != "" {
+		r.Password, err = command.Secret("--password", "", path, "")
+	} else if r.Password == "" {
+		r.Password, err = askPassword(cmd)
+	}
+	return r, cmp.Or(err, r.Validate())
+}
+
+// readSSHKey returns a private key with the line ends that ssh needs.
+func readSSHKey(path string) (string, error) {
+	key, err := os.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	_, err = ssh.ParseRawPrivateKey(key)
+	if _, isLocked := errors.AsType[*ssh.PassphraseMissingError](err); isLocked {
+		return "", fmt.Errorf("%s has a passphrase, which the managers cannot enter; make a key without one: ssh-keygen -N '' -f FILE", path)
+	} else if err != nil {
+		return "", fmt.Errorf("%s is a public key, or no key at all (%w); give the private one, whose name lacks .pub", path, err)
+	}
+	return strings.TrimSpace(strings.ReplaceAll(string(key), "\r", "")) + "\n", nil
+}
+
+// askPassword asks twice for a setup, since that may create the repository. Raw mode lets Ctrl-C end the question.
+func askPassword(cmd *cobra.Command) (string, error) {
+	in, _ := cmd.InOrStdin().(*os.File) // nil has an invalid descriptor
+	state, err := term.MakeRaw(int(in.Fd()))
+	if err != nil {
+		return "", errors.New("the repository needs a password: use --password-file, RESTIC_PASSWORD_FILE or RESTIC_PASSWORD")
+	}
+	defer func() { _ = term.Restore(int(in.Fd()), state) }()
+	terminal := term.NewTerminal(struct {
+		io.Reader
+		io.Writer
+	}{in, cmd.ErrOrStderr()}, "")
+	password, _ := terminal.ReadPassword("Password of the repository: ") // empty after an error, and then refused
+	if password != "" && cmd.Name() == "setup" {
+		if again, _ := terminal.ReadPassword("The same password again: "); again != password {
+			return "", errors.New("the passwords differ; nothing was changed")
+		}
+	}
+	return password, nil
 }

@@ -73,7 +73,7 @@ func (p *Progress) ShowEvent(e snapshot.Event) {
 	case e.Bytes > 0:
 		p.printOnce(fmt.Sprint(text, step), text+": "+amount)
 	case text != "":
-		p.printOnce(text, text)
+		fmt.Fprintln(p, text)
 	}
 }
 
