@@ -29,10 +29,8 @@ func (im *Images) Unpublished(ctx context.Context, name string) []string {
 }
 
 // holdersOfPin returns the answering engines that can export a pinned image, trusted ones first.
-func (im *Images) holdersOfPin(p Pin) (holders []imageHolder) {
-	for _, id := range im.Pinned(p).ids() {
-		holders = append(holders, holdersOfID(im.cluster.Answering(), id)...)
-	}
+func (im *Images) holdersOfPin(p Pin) []imageHolder {
+	holders := holdersOfID(im.cluster.Answering(), im.Pinned(p).ids()...)
 	return im.trustedFirst(slices.DeleteFunc(holders, func(h imageHolder) bool { return !canExport(h) }))
 }
 
@@ -88,17 +86,14 @@ func (im *Images) Restore(ctx context.Context, p Pin, givesName bool, write func
 	if len(holders) == 0 {
 		return nil, state.NoHealthyNode()
 	}
-	if m := im.Meaning(p.Name); givesName && im.isFreeTag(m) {
+	m := im.Meaning(p.Name)
+	isFreeTag := len(m.images) == 0 && !m.ref.isID() && len(holdersBy(im.cluster.Engines(), m.ref.byName)) == 0
+	if givesName && isFreeTag {
 		if err := im.TagImage(ctx, holders[0].image.ID, url.Values{"repo": {m.ref.familiar}}, im.cluster.APIVersion()); err != nil {
 			return nil, err
 		}
 	}
 	return p.IDs, im.Keep(ctx, p.IDs)
-}
-
-// isFreeTag reports whether a reference is a tag that means nothing, not even on a worker.
-func (im *Images) isFreeTag(m *Meaning) bool {
-	return len(m.images) == 0 && !m.ref.isID() && len(holdersBy(im.cluster.Engines(), m.ref.byName)) == 0
 }
 
 // loadWritten loads the archive that write provides, and returns the ID of its image on the engine.

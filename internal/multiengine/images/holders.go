@@ -65,8 +65,11 @@ func (im *Images) mostTrusted(ref imageRef, holders []imageHolder) []imageHolder
 	return holders
 }
 
-func holdersOfID(engines []*engine.Engine, id string) []imageHolder {
-	return holdersBy(engines, func(s engine.ImageSet) *engine.Image { return s.ByID(id) })
+func holdersOfID(engines []*engine.Engine, ids ...string) (holders []imageHolder) {
+	for _, id := range ids {
+		holders = append(holders, holdersBy(engines, func(s engine.ImageSet) *engine.Image { return s.ByID(id) })...)
+	}
+	return holders
 }
 
 func containsID(images []acceptedImage, id string) bool {

@@ -29,10 +29,7 @@ const (
 // name, even if containers use it. A kept image remains without a name, as in the classic store, and is removed or
 // pruned like any other.
 func (im *Images) Keep(ctx context.Context, ids []string) error {
-	var holders []imageHolder
-	for _, id := range ids {
-		holders = append(holders, holdersOfID(im.cluster.Answering(), id)...)
-	}
+	holders := holdersOfID(im.cluster.Answering(), ids...)
 	if len(holders) == 0 {
 		return errors.New("no node that has the image answers")
 	}
@@ -54,10 +51,7 @@ func outlastsBuilds(h imageHolder) bool { return !h.image.IDIsManifest || !hasTa
 // keepBuildsOfServices is [Images.Keep] for all images that services need on one engine. The engine ends the
 // protection of an image when that is tagged or loaded again, or loses one of its tags.
 func (im *Images) keepBuildsOfServices(ctx context.Context, e *engine.Engine) error {
-	var holders []imageHolder
-	for _, id := range im.buildsOfServices(ctx) {
-		holders = append(holders, holdersOfID([]*engine.Engine{e}, id)...)
-	}
+	holders := holdersOfID([]*engine.Engine{e}, im.buildsOfServices(ctx)...)
 	holders = slices.DeleteFunc(holders, outlastsBuilds)
 	if len(holders) == 0 {
 		return nil

@@ -141,11 +141,8 @@ func (m *Meaning) setDoubt(reason string) {
 // for other platforms among the holders of its name.
 func (im *Images) describe(m *Meaning, named []imageHolder) *Meaning {
 	m.images = slices.Clone(m.images)
-	trusted := im.cluster.TrustedEngines()
-	for _, image := range m.images {
-		for _, h := range holdersOfID(trusted, image.ID) {
-			m.addListed(h.image)
-		}
+	for _, h := range holdersOfID(im.cluster.TrustedEngines(), m.ids()...) {
+		m.addListed(h.image)
 	}
 	for _, h := range named {
 		if !containsID(m.images, h.image.ID) && m.is(h.image) {
