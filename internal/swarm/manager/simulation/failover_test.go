@@ -45,7 +45,7 @@ func TestFailover_keepsItsRules(t *testing.T) {
 	}
 	failures, counts := 0, map[string]int{}
 	for seed := first; seed < first+cmp.Or(*failoverLives, count) && failures < maxViolations; seed++ {
-		result := simulateFailovers(t, seed)
+		result := simulateFailovers(t, seed, (*failoverSwarm).anyEpisode)
 		for what, n := range result.counts {
 			counts[what] += n
 		}
@@ -68,7 +68,27 @@ func TestFailover_keepsItsRules(t *testing.T) {
 	}
 }
 
-func simulateFailovers(t *testing.T, seed uint64) (result outcome) {
+func TestFailover_outlastsALostMajorityJustAfterTheHomeHasReturned(t *testing.T) {
+	result := simulateFailovers(t, 1, func(w *failoverSwarm) {
+		w.expect("a lost majority after a return", 0, false, func() {
+			w.kill(w.home)
+			wasRevoked := w.aimAtLease(localvolume.Revoked, shortFault)
+			time.Sleep(time.Second)
+			w.home.startAgent()
+			if !wasRevoked || !w.aimAtLease(localvolume.Held, shortFault) {
+				w.rules.violation("the lease was not revoked and held again")
+			}
+			time.Sleep(300 * time.Millisecond) // for a call to the witness, and its question
+			w.withoutMajority(func() { time.Sleep(2 * localvolume.LeaseTime) })
+			w.settle()
+		})
+	})
+	if len(result.breaches) > 0 {
+		t.Errorf("%s\n%s", result.breaches[0], result.transcript)
+	}
+}
+
+func simulateFailovers(t *testing.T, seed uint64, runEpisode func(*failoverSwarm)) (result outcome) {
 	defer repeatable.Start(t, seed)()
 	synctest.Test(t, func(t *testing.T) {
 		w := newFailoverSwarm(seed, t.TempDir)
@@ -81,8 +101,7 @@ func simulateFailovers(t *testing.T, seed uint64) (result outcome) {
 		}
 		for episode := 0; w.settle() && episode < 2; episode++ {
 			time.Sleep(w.upTo(10 * time.Second))
-			w.oneOf(w.harmlessFault, w.singleLoss, w.plannedStop, w.badCopy,
-				w.disturbFailover, w.disturbFailover, w.disturbPlannedStop, w.disturbNewLease, w.disturbDeploy, w.randomFaults)
+			runEpisode(w)
 		}
 		w.await(w.site.untold)
 		cancel()
@@ -126,6 +145,11 @@ func newFailoverSwarm(seed uint64, dir func() string) *failoverSwarm {
 }
 
 func (w *failoverSwarm) oneOf(events ...func()) { pick(w.simulatedSwarm, events...)() }
+
+func (w *failoverSwarm) anyEpisode() {
+	w.oneOf(w.harmlessFault, w.singleLoss, w.plannedStop, w.badCopy,
+		w.disturbFailover, w.disturbFailover, w.disturbPlannedStop, w.disturbNewLease, w.disturbDeploy, w.randomFaults)
+}
 
 // settle ends all faults, and reports whether the site then becomes ready for the next episode. It does not if
 // a deploy has given it a second home.

@@ -126,7 +126,8 @@ func applyPlan(tx *store.Tx) (err error) {
 // advance does what the state of a lease asks for, until that has succeeded or ctx is done.
 func (c Controller) advance(ctx context.Context, l *localvolume.Lease) {
 	step := map[localvolume.LeaseState]func(context.Context, *localvolume.Lease) error{
-		localvolume.Offered: c.confirm, localvolume.Revoked: c.expire, localvolume.Expired: c.failOver,
+		localvolume.Offered: c.confirm, localvolume.Held: c.notifyWitness,
+		localvolume.Revoked: c.expire, localvolume.Expired: c.failOver,
 	}[l.State]
 	for rest := (backoff.Backoff{Min: planInterval, Max: maxRest}); step != nil && ctx.Err() == nil; {
 		err := step(ctx, l)
@@ -145,6 +146,13 @@ func (c Controller) confirm(ctx context.Context, l *localvolume.Lease) error {
 		return err
 	}
 	return c.change(ctx, l, func(stored *localvolume.Lease) { stored.State, stored.Error = localvolume.Held, "" })
+}
+
+// notifyWitness lets the witness read a held lease. After a revocation it does not vouch until then, so the loss of the
+// majority would stop the home.
+func (c Controller) notifyWitness(ctx context.Context, l *localvolume.Lease) error {
+	_ = c.Engines.ReadLeases(ctx, l.Witness.ID) // it also asks by itself, some seconds later
+	return nil
 }
 
 // expire waits until the home of a revoked lease has certainly stopped serving.
