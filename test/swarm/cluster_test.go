@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -105,11 +107,18 @@ func (s *testCluster) newNode(t *testing.T, number int, more ...string) *node {
 	t.Cleanup(func() {
 		n.daemon.Stop(t)
 		if t.Failed() {
-			t.Logf("last log lines of %s:\n%s", n.name, n.daemon.Tail(3000))
+			t.Logf("last log lines of %s:\n%s", n.name, n.logTail())
 		}
 	})
 	n.start(t)
 	return n
+}
+
+// logTail returns the last lines of the daemon's log. It leaves out the level DEBUG, in which pings would displace all else.
+func (n *node) logTail() string {
+	isDebug := func(line string) bool { return strings.Contains(line, " level=DEBUG ") }
+	lines := slices.DeleteFunc(strings.Split(n.daemon.Tail(1<<20), "\n"), isDebug)
+	return strings.Join(lines[max(0, len(lines)-20):], "\n")
 }
 
 // newStockNode returns a machine whose engine joins the swarm by itself.

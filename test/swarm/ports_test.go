@@ -22,6 +22,12 @@ func TestJourney_publishedPorts(t *testing.T) {
 	mgr := nodes[0]
 	mgr.docker("swarm", "init", "--advertise-addr", mgr.addr, longHeartbeat).ok(t)
 	nodes[1].join(t, mgr, "worker")
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(mgr.docker("service", "ps", "--no-trunc", "web", "own", "large"))
+			t.Log(nodes[1].engine("ps", "-a"))
+		}
+	})
 	create := func(args ...string) {
 		t.Helper()
 		mgr.docker(append([]string{"service", "create", "--detach=false", "--no-resolve-image", "--update-monitor", "1s"}, args...)...).ok(t)
@@ -52,6 +58,12 @@ func TestJourney_publishedPorts(t *testing.T) {
 	second := nodes[1]
 	s.restartEngine(t, second)
 	visitor.waitForAll(t, nodes, "8080", 3)
+	eventually(t, func() error { // the next restart must not interrupt its start
+		if second.engine("ps", "-q", "--filter", "name=own").ok(t) == "" {
+			return errors.New("the global task does not run yet")
+		}
+		return nil
+	})
 	second.daemon.Stop(t)
 	s.restartEngine(t, second)
 	second.start(t)
@@ -103,7 +115,8 @@ func TestJourney_publishedPorts(t *testing.T) {
 	visitor.waitForRefused(t, nodes, "8082")
 }
 
-// restartEngine kills the engine beside a daemon and starts it again.
+// restartEngine kills the engine beside a daemon and starts it again. No container may be starting: the engine would
+// forget it, but leave it on the bridge, where it refuses connections meant for the next container with its address.
 func (s *testCluster) restartEngine(t *testing.T, n *node) {
 	t.Helper()
 	if err := errors.Join(s.lab.Kill(t.Context(), n.name), s.lab.Start(t.Context(), n.name)); err != nil {
