@@ -56,6 +56,8 @@ var variables = []struct{ name, use string }{
 	{"COMPOSE_FILE", "the files of `skep deploy`, without `-f`"},
 	{"COMPOSE_PROFILES", "its profiles, without `--profile`"},
 	{"COMPOSE_PROJECT_NAME", "the name of its stack, if the command has none"},
+	{"RESTIC_PASSWORD_FILE", "the file with the password of a repository for `skep snapshot`, without `--password-file`"},
+	{"RESTIC_PASSWORD", "that password, without a file"},
 	{"NO_COLOR", "any value: `skep logs` shows no colours"},
 	{"DEBUG", "`true`: the same as `--debug`"},
 	{"TMPDIR", "the directory for images and build contexts on their way; `/var/tmp` without it"},

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/test/clienttest"
 )
 
@@ -80,6 +81,32 @@ func TestCommands_reachEachTaskThroughEachManagerAndTransport(t *testing.T) {
 	testCommands(t, "follower to worker", atFollower, onWorker)
 	testCommands(t, "leader to follower", atLeader, onFollower) // "one machine" was the leader to itself
 	testCommands(t, "leader to worker", atLeader, onWorker)
+	t.Run("snapshots", func(t *testing.T) { testSnapshots(t, atFollower, onWorker) })
+}
+
+// testSnapshots is no row of commands, since restic needs seconds of processor time for each.
+func testSnapshots(t *testing.T, transports []transport, to *task) {
+	labtest.Program(t, "restic")
+	admin, dir, name := transports[0].client, to.node.swarm.dir, to.node.idleStack()
+	write := func(text string) {
+		admin.Skep(t, "volume", "import", to.idleVolume).Input(clienttest.Archive(t, "saved", text)).Output()
+	}
+	write("before")
+	for _, other := range to.node.swarm.nodes {
+		for _, service := range []string{stack + "_" + other.Name, other.idleStack() + "_data"} {
+			if service != to.idleVolume {
+				admin.Docker(t, "service", "update", "--detach", "--label-add", "skep.snapshot=false", service).Output()
+			}
+		}
+	}
+	must(t, os.WriteFile(filepath.Join(dir, "password"), []byte("secret"), 0o600))
+	admin.Skep(t, "snapshot", "setup", "--password-file", filepath.Join(dir, "password"), filepath.Join(dir, "repository")).Output()
+	for _, via := range transports[1:] {
+		write("after")
+		via.client.Skep(t, "snapshot", "restore", name).Want("(?s).*The stack " + name + " runs.*")
+		to.node.wantFile(t, to.idleVolume, "saved", "before")
+	}
+	admin.Skep(t, "history", name).Want("(?s).* ok +restore " + to.idleVolume + " .snapshot .*returns to deploy 1.*")
 }
 
 func testCommands(t *testing.T, name string, transports []transport, to *task) {

@@ -70,8 +70,7 @@ Without REPOSITORY, the command changes only what its flags say, and prints the 
 		if err != nil || request.Repository == nil {
 			return err
 		}
-		out.Printf("Keep the address, the credentials and the password away from these machines: " +
-			"after their loss, nothing can be restored without all three.")
+		out.Printf("Keep the address, the credentials and the password away from these machines: a restore after their loss needs them.")
 		return createSnapshots(cmd, api, nil)
 	})
 	cmd.Flags().StringVar(&request.Schedule, "schedule", "", "`CRON` line that says when to save (at first "+snapshot.DefaultSchedule+", in UTC)")
@@ -115,25 +114,22 @@ func newSnapshotListCommand() *cobra.Command {
 
 type snapshotRestoreFlags struct {
 	request snapshot.RestoreRequest
-	timeout time.Duration
+	config  deploy.Config
 }
 
 func newSnapshotRestoreCommand() *cobra.Command {
 	var f snapshotRestoreFlags
 	cmd := command.WithClient(&cobra.Command{
 		Use: "restore [flags] [STACK...|ID...]", Short: "Return stacks and their data to snapshots: plan, apply, and wait",
-		Long: `Return stacks and their data to snapshots: plan, apply, and wait.
-
-STACK stands for its newest snapshot. The data that is replaced stays as an older copy.`,
-		Example: `  skep snapshot restore --as trial shop
-  skep snapshot restore --all --ssh-key backup.key --from sftp:backup@vault.example.com:skep`,
+		Long:    "Return stacks to snapshots. STACK stands for its newest one. The data that is replaced stays as an older copy.",
+		Example: "  skep snapshot restore --all --ssh-key backup.key --from sftp:backup@vault.example.com:skep",
 	}, f.run)
 	cmd.Flags().String("from", "", fromUsage)
 	cmd.Flags().BoolVar(&f.request.All, "all", false, "restore all stacks that existed at the time of the newest snapshot")
 	cmd.Flags().StringVar(&f.request.As, "as", "", "rehearse in an isolated stack with this `NAME`, and leave the original alone")
 	cmd.Flags().StringVar(&f.request.Node, "node", "", "the hostname or ID of the `NODE` that gets all data")
 	cmd.Flags().BoolVar(&f.request.DryRun, "dry-run", false, "only show the plan")
-	cmd.Flags().DurationVar(&f.timeout, "timeout", 10*time.Minute, "how long to wait for the services, without the transfer")
+	cmd.Flags().DurationVar(&f.config.Timeout, "timeout", 10*time.Minute, "how long to wait for the services, without the transfer")
 	command.AddYesFlag(cmd)
 	return withCredentials(cmd)
 }
@@ -144,7 +140,7 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 		return command.Usagef("give either --all, or stacks or IDs that skep snapshot ls shows")
 	case cmd.Flags().Changed("as") && (f.request.As == "" || len(args) != 1): // an unset variable must not restore the original
 		return command.Usagef("--as needs a name, and one stack or ID")
-	case f.timeout <= 0:
+	case f.config.Timeout <= 0:
 		return command.Usagef("--timeout must be more than 0")
 	}
 	if f.request.From, err = readRepository(cmd, cmd.Flag("from").Value.String()); err != nil {
@@ -159,7 +155,7 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 		return err
 	}
 	for _, line := range planned.Plan {
-		fmt.Fprintln(out, words.Printable(line))
+		fmt.Fprintln(cmd.OutOrStdout(), words.Printable(line))
 	}
 	if f.request.DryRun {
 		return nil
@@ -174,7 +170,8 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 		f.request.Snapshots = append(f.request.Snapshots, s.ID)
 		targets[cmp.Or(f.request.As, s.Stack)] = s.ID
 	}
-	return deploy.Restore(cmd.Context(), deploy.Config{API: api, Timeout: f.timeout, Progress: out}, targets, func(ctx context.Context) error {
+	f.config.API, f.config.Progress = api, cmd.OutOrStdout()
+	return deploy.Restore(cmd.Context(), f.config, targets, func(ctx context.Context) error {
 		_, err := api.PostSnapshots(ctx, snapshot.RestorePath, f.request, out.ShowEvent)
 		if err == nil && f.request.As != "" {
 			out.Printf("Look at the rehearsal with skep forward --stack %s SERVICE PORT, or skep run --stack %[1]s SERVICE COMMAND.", f.request.As)

@@ -73,16 +73,10 @@ func (p *Progress) ShowEvent(e snapshot.Event) {
 	case e.Bytes > 0:
 		p.printOnce(fmt.Sprint(text, step), text+": "+amount)
 	case text != "":
-		fmt.Fprintln(p, text)
+		p.printOnce(text, text)
+	case e.Done:
+		p.ClearBar()
 	}
-}
-
-// Write prints whole lines in place of the bar.
-func (p *Progress) Write(lines []byte) (int, error) {
-	p.ClearBar()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.out.Write(lines)
 }
 
 // ShowWait shows a line until the next one replaces it, only on a terminal.

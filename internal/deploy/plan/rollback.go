@@ -244,7 +244,7 @@ func (p *planner) checkSnapshots() {
 			p.warn("service %s gets an earlier image, which may not read the data that a later one has written; to take the data "+
 				"back too, run skep snapshot ls %s and skep snapshot restore ID instead", s.Name, p.Stack)
 		case !want.Built && want.Spec.Labels[skeplabel.Snapshot] != "false":
-			p.note("a new image may convert its data for good; to have a way back, first run skep snapshot create %s", p.Stack)
+			p.note("a new image may convert data for good; to have a way back, first run skep snapshot create %s", p.Stack)
 		}
 	}
 }

@@ -82,9 +82,6 @@ func (w *workload) addVolume(m mount.Mount, given *types.ServiceVolumeVolume) {
 		local := cmp.Or(config.Driver, "local") == "local" && len(config.DriverOpts) == 0
 		w.useVolume(Volume{Name: m.Source, External: bool(config.External), Local: local})
 	}
-	if err := skeplabel.Check(skeplabel.OnVolume, nil, m.VolumeOptions.Labels); err != nil {
-		w.refuse("the volume at "+m.Target+": "+err.Error(), "volumes")
-	}
 	w.addMount(m)
 }
 

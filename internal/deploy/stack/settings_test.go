@@ -69,6 +69,7 @@ func TestSettings_mistakesAreRefused(t *testing.T) {
 		"x-skep: {standby: '${NONE:-}'}":      "want a duration",
 		"x-skep: {failover: auto}":            "needs a standby; add standby: 1m",
 		"x-skep: {failover: true}":            "manual",
+		"x-skep: {snapshot: daily}":           "false",
 		"x-skep: {data: apart}":               "together",
 		"x-skep: [standby=1m]":                "x-skep: write x-skep with keys",
 		"x-skep:":                             "x-skep: write x-skep with keys",

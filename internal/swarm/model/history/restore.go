@@ -89,28 +89,19 @@ func keepProtection(s, present *swarmv1.Service) {
 		return m.Writes && !slices.ContainsFunc(mounted, func(o localvolume.Mount) bool { return o.Writes && o.Name == m.Name })
 	})
 	keepsRecorded := hasOtherData && !leaves(s) && !leaves(present)
-	for _, label := range []string{skeplabel.Standby, skeplabel.Failover, skeplabel.Data, skeplabel.VolumePolicy} {
+	for _, label := range []string{skeplabel.Standby, skeplabel.Failover, skeplabel.Snapshot, skeplabel.Data, skeplabel.VolumePolicy} {
 		if value, isSet := labelsOf(present)[label]; isSet {
 			labelsOf(s)[label] = value
 		} else if !keepsRecorded {
 			delete(labelsOf(s), label)
 		}
 	}
-	keepOptOut(labelsOf(s), labelsOf(present))
+	// The opt-out of a volume never comes back, because snapshots may have its data now.
 	for _, m := range s.GetSpec().GetTask().GetContainer().GetMounts() {
-		for _, now := range present.GetSpec().GetTask().GetContainer().GetMounts() {
-			if m.GetSource() == now.GetSource() && m.GetTarget() == now.GetTarget() {
-				keepOptOut(m.GetVolumeOptions().GetLabels(), now.GetVolumeOptions().GetLabels())
-			}
+		isUnchanged := func(now *swarmv1.Mount) bool { return proto.Equal(now, m) }
+		if !slices.ContainsFunc(present.GetSpec().GetTask().GetContainer().GetMounts(), isUnchanged) {
+			delete(m.GetVolumeOptions().GetLabels(), skeplabel.Snapshot)
 		}
-	}
-}
-
-// keepOptOut copies the label skep.snapshot, or its absence. A mount without any labels stays so, and is saved.
-func keepOptOut(labels, present map[string]string) {
-	delete(labels, skeplabel.Snapshot)
-	if value, isSet := present[skeplabel.Snapshot]; isSet && labels != nil {
-		labels[skeplabel.Snapshot] = value
 	}
 }
 

@@ -51,6 +51,8 @@ func TestRestore_changesNeitherThePlaceOfDataNorItsProtection(t *testing.T) {
 		"an ended failover":  {recorded: "db skep.failover=auto", present: "db v=2", want: "db"},
 		"a stack's failover": {recorded: "db", other: "skep.failover=auto", want: "db skep.failover=auto"},
 		"an ended standby":   {recorded: "db skep.standby=1m", present: "db skep.data=spread", want: "db skep.data=spread"},
+		"a later opt-out":    {recorded: "db", present: "db skep.snapshot=false", want: "db skep.snapshot=false"},
+		"an ended opt-out":   {recorded: "db skep.snapshot=false", present: "db", want: "db"},
 		"a forgotten mount":  {recorded: "db skep.standby=1m", present: "v=2", want: "db skep.standby=1m"},
 		"a bad constraint":   {recorded: "db node.id==n2", present: "db node.id==typo", want: "db node.id==n2"},
 		"no data":            {recorded: "node.id==n1", present: "node.id==n2", want: "node.id==n1"},
@@ -80,6 +82,17 @@ func TestRestore_changesNeitherThePlaceOfDataNorItsProtection(t *testing.T) {
 		}
 		if !proto.Equal(recorded, specOf(c.recorded)) {
 			t.Errorf("%s: the recorded spec was changed", name)
+		}
+	}
+}
+
+func TestRestore_bringsBackNoOptOutOfAVolume(t *testing.T) {
+	recorded := specOf("db")
+	recorded.GetTask().GetContainer().Mounts[0].VolumeOptions = &swarmv1.Mount_VolumeOptions{Labels: map[string]string{"skep.snapshot": "false"}}
+	for want, present := range map[string]*swarmv1.ServiceSpec{"": specOf("db"), "false": recorded} {
+		restored := history.Present{Service: &swarmv1.Service{Spec: present}}.Restore(recorded)
+		if got := restored.GetTask().GetContainer().GetMounts()[0].GetVolumeOptions().GetLabels()["skep.snapshot"]; got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -1,0 +1,53 @@
+package plan_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+)
+
+func TestPlans_pointToSnapshotsOnlyIfADatabaseGetsAnotherImage(t *testing.T) {
+	file := func(image, keys string) string {
+		return "services: {db: {image: " + image + ", " + keys + "}}\nvolumes: {db: }"
+	}
+	for keys, isDatabase := range map[string]bool{
+		"volumes: ['db:/d']": true, "": false, "volumes: ['db:/d:ro']": false, "volumes: ['db:/d'], scale: 2": false,
+	} {
+		for _, image := range []string{"a", "b"} {
+			w, changed := newWorld(t).deploy(file("a", keys)), file(image, "user: app, "+keys)
+			advises := strings.Contains(strings.Join(w.want(changed).Notes, ""), "skep snapshot create shop")
+			warns := strings.Contains(strings.Join(w.wantRollback(releaseOf(t, changed)).Warnings, ""), "skep snapshot ls shop")
+			if want := isDatabase && image == "b"; advises != want || warns != want {
+				t.Errorf("%s: a deploy advises: %v; a rollback warns: %v", changed, advises, warns)
+			}
+		}
+	}
+}
+
+func TestPlans_refuseAStackDuringItsRestore(t *testing.T) {
+	for args, shown := range map[string]string{"0123abcd": "ID", "0123abcd; reboot": "ID"} {
+		w := newWorld(t).deploy("services: {db: {image: a}}")
+		w.Services[0].Spec.Labels[skeplabel.HeldLabel] = skeplabel.HeldByRestore + args
+		want := []string{"refused: service shop_db", "(skep snapshot restore " + shown + ")", "--label-rm skep-deploy.held shop_db"}
+		w.want(web(""), want...)
+		w.wantRollback(releaseOf(t, web("")), want...)
+	}
+}
+
+func TestNew_letsADeployerOptOutOfSnapshots(t *testing.T) {
+	w := newWorld(t)
+	w.LikeCompose, w.User = true, &access.User{Role: access.Deployer, Stacks: []string{"shop"}}
+	w.deploy(`
+x-skep: {snapshot: false}
+services:
+  agent: {image: a, deploy: {mode: global}}
+  db: {image: a, volumes: ['cache:/c'], deploy: {labels: {skep.snapshot: true}}}
+volumes: {cache: {labels: {skep.snapshot: false}}}`)
+	agent, db := w.Deployed["shop_agent"], w.Deployed["shop_db"]
+	cache := db.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions
+	if agent.Labels[skeplabel.Snapshot] != "false" || db.Labels[skeplabel.Snapshot] != "true" || cache.Labels[skeplabel.Snapshot] != "false" {
+		t.Errorf("got the labels %v, %v and %v", agent.Labels, db.Labels, cache.Labels)
+	}
+}
