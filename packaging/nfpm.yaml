@@ -13,10 +13,14 @@ license: Apache-2.0
 recommends:
   - docker.io | docker-ce | moby-engine
   - nftables # a purge removes skep's tables with it
+  - restic # for snapshots
+  - openssh-client # for snapshots over SFTP
 overrides:
   rpm:
     recommends:
       - (docker-ce or moby-engine)
+      - restic
+      - openssh-clients
 
 contents:
   - {src: "${BUILT}/skep", dst: /usr/bin/skep, expand: true}

@@ -7,7 +7,7 @@ fail() {
 	journalctl --no-pager -n 50 -u skep -u skep-daemon -u skep-docker-socket >&2
 	exit 1
 }
-apt() { output=$(apt-get -qq "$@" 2>&1) || fail "apt-get $*: $output"; }
+apt() { output=$(apt-get -qq -o APT::Install-Recommends=false "$@" 2>&1) || fail "apt-get $*: $output"; }
 # await waits up to two minutes for a command to succeed.
 await() {
 	tries=0

@@ -64,7 +64,7 @@ groups:
         annotations:
           summary: "The last backup of the swarm {{ $labels.job }} is over 7 days old"
           description: "The loss of all managers would lose the services, secrets and users that are newer."
-          runbook: 'See "journalctl -u skep-backup" on the managers, or run "skep backup" on one.'
+          runbook: 'Run "skep snapshot create". Without snapshots, see "journalctl -u skep-backup" on the managers.'
 
       # Failures count for ten minutes. After a quarter of an hour, new ones must have followed.
       - alert: SkepTasksKeepFailing

@@ -69,7 +69,7 @@ tests:
             exp_annotations:
               summary: The last backup of the swarm a is over 7 days old
               description: The loss of all managers would lose the services, secrets and users that are newer.
-              runbook: 'See "journalctl -u skep-backup" on the managers, or run "skep backup" on one.'
+              runbook: 'Run "skep snapshot create". Without snapshots, see "journalctl -u skep-backup" on the managers.'
 
   - name: replicas that wait for a node, and for the choice of a copy
     interval: 1m
