@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 )
 
 // runDoctor runs skep doctor against a daemon with this response. With status 0, the daemon does not answer.
@@ -98,5 +99,13 @@ Faults:
 `
 	if _, out, errs := runDoctor(t, 200, doctorReport(deadPath), ""); out != want || errs != "skep: 1 fault found\n" {
 		t.Errorf("got\n%s%s", out, errs)
+	}
+}
+
+func TestDoctor_printsTheAgeOfSnapshots(t *testing.T) {
+	snapshots := `{"Snapshots":{"new":{},"shop":{"Time":"` + time.Now().Add(-5*time.Hour).Format(time.RFC3339) + `"}},`
+	_, out, _ := runDoctor(t, 200, snapshots+doctorReport("")[1:], "")
+	if !strings.Contains(out, "\n\nSTACK   LAST SNAPSHOT\nnew     none\nshop    5 hours ago\n\n") {
+		t.Errorf("got\n%s", out)
 	}
 }

@@ -13,10 +13,12 @@ import (
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/lib/dockersocket"
 	"github.com/skep/skep/internal/lib/faultlog"
+	"github.com/skep/skep/internal/lib/restic"
 	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/swarm/agent/engineinfo"
 	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/api/notify"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/finding"
 )
 
@@ -24,7 +26,7 @@ func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer) *doctor.Doctor {
 	cfg := doctor.Config{
 		Volumes: d.cfg.Node.Volumes, SharedFlags: d.cfg.SharedFlags(),
 		Node: d.node, Version: version.Version, Findings: d.findings, Dirs: d.dirs, Logger: d.cfg.Logger,
-		Dial:   new(net.Dialer).DialContext,
+		Dial: new(net.Dialer).DialContext, HasRestic: restic.IsInstalled,
 		Engine: func(ctx context.Context) doctor.EngineStatus { return doctor.EngineStatus(describer.Examine(ctx)) },
 
 		SwarmModeIsOff: describer.SwarmModeIsOff, Notes: d.loggedErrors, SwarmFindings: d.swarmFindings,
@@ -132,6 +134,9 @@ func (d *nodeDaemon) healthMetrics() metrics.Health {
 	h := metrics.Health{
 		State: string(d.node.Local().State), Findings: map[string]int{}, Paths: map[metrics.Path]bool{},
 		LastBackup: d.node.LastBackup(), Faults: map[metrics.Fault]time.Time{},
+	}
+	if replica := d.node.Store(); replica != nil {
+		h.Snapshots = volumes.SnapshotOverview(replica.View())
 	}
 	for _, f := range d.doctor.Faults() {
 		h.Faults[metrics.Fault{Check: string(f.Check), Node: f.Node, Peer: f.Peer, Subject: f.Subject}] = f.Since

@@ -7,11 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
@@ -106,6 +109,16 @@ func printDiagnosis(out io.Writer, r doctor.Report) error {
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\n",
 			n.Hostname, cmp.Or(n.Role, "-"), cmp.Or(n.Skep, "-"), cmp.Or(n.Engine, "-"), n.Paths, state)
+	}
+	if len(r.Snapshots) > 0 {
+		fmt.Fprintln(table, "\nSTACK\tLAST SNAPSHOT")
+	}
+	for _, stack := range slices.Sorted(maps.Keys(r.Snapshots)) {
+		age := "none"
+		if last := r.Snapshots[stack].Time; !last.IsZero() {
+			age = strings.ToLower(units.HumanDuration(time.Since(last))) + " ago"
+		}
+		fmt.Fprintf(table, "%s\t%s\n", stack, age)
 	}
 	if err := table.Flush(); err != nil {
 		return err

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 )
 
 // Health is a snapshot of a node's problems. Unlike [Swarm], a locked node has it, too.
@@ -13,6 +15,7 @@ type Health struct {
 	Paths      map[Path]bool       // whether each works
 	LastBackup time.Time           // zero if none is known
 	Faults     map[Fault]time.Time // with their starts; only on a manager that watches the swarm
+	Snapshots  snapshot.Overview
 }
 
 // Fault identifies a fault that skep doctor finds in the swarm.
@@ -46,8 +49,11 @@ func (now health) Collect(out chan<- prometheus.Metric) {
 	for p, up := range h.Paths {
 		paths.send(float64(number(up)), p.PeerID, p.Peer, p.Port)
 	}
-	if !h.LastBackup.IsZero() {
-		newGauges(out, "skep_last_backup_timestamp_seconds", "Time of the swarm's last backup.").
-			send(seconds(h.LastBackup))
+	snapshots := newGauges(out, "skep_last_snapshot_timestamp_seconds", "Time of a stack's last snapshot, or 0.", "stack")
+	for stack, s := range h.Snapshots.Stacks {
+		snapshots.send(float64(max(0, s.Time.Unix())), stack)
+	}
+	if last := max(h.LastBackup.Unix(), h.Snapshots.Swarm.Time.Unix()); last > 0 {
+		newGauges(out, "skep_last_backup_timestamp_seconds", "Time of the swarm's last backup.").send(float64(last))
 	}
 }

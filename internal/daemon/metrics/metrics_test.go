@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/testing/leaktest"
 )
 
@@ -195,6 +196,7 @@ func TestMetrics_matchTheDocumentation(t *testing.T) {
 		return metrics.Health{
 			Faults:   map[metrics.Fault]time.Time{{}: time.Now()},
 			Findings: map[string]int{"disk": 1}, Paths: map[metrics.Path]bool{{}: true}, LastBackup: time.Unix(1, 0),
+			Snapshots: snapshot.Overview{Stacks: map[string]snapshot.Status{"shop": {}}},
 		}
 	})
 	got := scrape(t, m)

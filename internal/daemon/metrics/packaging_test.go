@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 )
 
 const (
@@ -28,7 +29,8 @@ func exported(t *testing.T) map[string][]string {
 	m.Watch(func() metrics.Swarm { return leading })
 	m.WatchHealth(func() metrics.Health {
 		return metrics.Health{Findings: map[string]int{"": 1}, Paths: map[metrics.Path]bool{{}: true},
-			LastBackup: time.Now(), Faults: map[metrics.Fault]time.Time{{}: time.Now()}}
+			LastBackup: time.Now(), Faults: map[metrics.Fault]time.Time{{}: time.Now()},
+			Snapshots: snapshot.Overview{Stacks: map[string]snapshot.Status{"shop": {}}}}
 	})
 	all := map[string][]string{"up": {"job", "instance"}}
 	for name, family := range scrape(t, m) {

@@ -21,6 +21,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/testing/leaktest"
 	"github.com/skep/skep/internal/ui/model"
@@ -134,6 +135,7 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if f.statuses != nil {
 		answers[volumestatus.Path] = func() any { return f.statuses }
+		answers[snapshot.Path] = func() any { return snapshot.Overview{Stacks: map[string]snapshot.Status{"shop": {ID: "a"}}} }
 	}
 	var body []byte
 	var err error

@@ -148,7 +148,9 @@ func (c *cluster) fullService(s *serviceState) *Service {
 	var worst problem
 	worst, s.expires = problemOf(&out, states, time.Now())
 	out.Problem, out.Cause, out.Pending = worst.reason, worst.cause, worst.pending
-	if out.Labels[skeplabel.HeldLabel] != "" {
+	if skeplabel.IsRestoring(out.Labels) {
+		out.Problem, out.Cause, out.Pending = "stopped for a restore; if that was interrupted, run "+skeplabel.RestoreCommand(out.Labels), nil, true
+	} else if out.Labels[skeplabel.HeldLabel] != "" {
 		out.Problem, out.Cause, out.Pending = "its deploy has not started it yet; if that has ended, deploy again", nil, true
 	}
 	if out.Update != nil {

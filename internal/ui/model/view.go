@@ -8,6 +8,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -42,6 +43,8 @@ type View struct {
 	Skep bool
 	// TracksVolumes is set if the managers record where local volumes are, and keep replicas with their data.
 	TracksVolumes bool
+	// Snapshots has the stacks that get snapshots, as far as the user may see them.
+	Snapshots map[string]snapshot.Status
 	// OneEngine is set if Containers, Volumes and their events are only those of the server's own machine.
 	OneEngine bool
 

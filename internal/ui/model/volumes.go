@@ -27,7 +27,7 @@ func (s *session) followVolumeStatuses(ctx context.Context) error {
 }
 
 // readVolumeStatuses never fails, because the pages work without statuses. Views keep the last ones while the
-// leader does not answer, and have none if the manager lacks or denies the route.
+// leader does not answer, and have none if the manager lacks or denies the route. The same goes for snapshots.
 func (s *session) readVolumeStatuses(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -36,6 +36,9 @@ func (s *session) readVolumeStatuses(ctx context.Context) error {
 		s.update(func(c *cluster) { c.setVolumeStatuses(all) })
 	case skepclient.IsFinal(err):
 		s.update(func(c *cluster) { c.statuses = nil })
+	}
+	if overview, err := s.api.Snapshots(ctx); err == nil || skepclient.IsFinal(err) {
+		s.update(func(c *cluster) { c.snapshots = overview.Stacks })
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -141,5 +142,17 @@ func TestStacks_showFailoverAuto(t *testing.T) {
 				t.Errorf("%s: want %t:\n%s", path, isAuto, page)
 			}
 		}
+	}
+}
+
+func TestStacks_showTheirLastSnapshot(t *testing.T) {
+	v := stackView(1)
+	for text, status := range map[string]snapshot.Status{
+		">none yet<":                           {Due: time.Now()},
+		` old <span class="state bad">failing`: {Due: time.Now(), Time: time.Now().Add(-time.Hour), Error: "n2 is down"},
+	} {
+		v.Snapshots = map[string]snapshot.Status{"shop": status}
+		wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks"), http.StatusOK, text)
+		wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks/shop"), http.StatusOK, text, status.Error)
 	}
 }

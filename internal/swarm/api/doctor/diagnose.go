@@ -71,6 +71,7 @@ func Diagnose(facts Facts) Report {
 	d.report.Notes = append(d.report.Notes, d.Swarm.Notes...)
 	d.checkSigning()
 	d.checkBackup()
+	d.checkSnapshots()
 	return d.report
 }
 
@@ -286,8 +287,9 @@ func (d *diagnosis) checkSigning() {
 }
 
 func (d *diagnosis) checkBackup() {
-	const remedy = "Run skep backup on a manager, or enable skep-backup.timer there."
+	const remedy = "Run skep snapshot setup REPOSITORY, or enable skep-backup.timer on the managers."
 	switch last := d.Swarm.LastBackup; {
+	case d.Swarm.Snapshots.Schedule != "": // snapshots have the state, and checkSchedule reports a missed one
 	case last.IsZero():
 		d.note(finding.Backup, "", "No backup of the swarm is recorded.", remedy)
 	case d.Now.Sub(last) > oldBackup:

@@ -32,6 +32,8 @@ type Config struct {
 	Engine func(ctx context.Context) EngineStatus
 	// SwarmModeIsOff saves calls of Engine in the background. False means on or unknown. It may be nil.
 	SwarmModeIsOff func(context.Context) bool
+	// HasRestic reports whether restic is installed. It may be nil.
+	HasRestic func() bool
 	// Tunnels is nil if the node has no overlay networks.
 	Tunnels Tunnels
 	// Dial connects to the ports of managers.
@@ -134,6 +136,7 @@ func (d *Doctor) ownFacts(ctx context.Context, quick bool) NodeFacts {
 	f.Engine = engineFacts(engine, local)
 	f.CertificateFrom, f.CertificateTo = d.cfg.Node.CertificateValidity()
 	f.Raft = raftFacts(d.cfg.Node.Members())
+	f.LacksRestic = d.cfg.HasRestic != nil && !d.cfg.HasRestic()
 	f.Disks = measureDisks(d.cfg.Dirs())
 	f.Findings = append(d.cfg.Findings(), d.PlainEngines()...)
 	if d.cfg.Notes != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/network/pathprobe"
 	"github.com/skep/skep/internal/swarm/node"
 )
@@ -19,6 +20,8 @@ type Report struct {
 	// Swarm is set if the report is about the whole swarm, and not only about one node.
 	Swarm bool
 	Nodes []NodeSummary
+	// Snapshots has the last snapshot of each stack, once snapshots are set up.
+	Snapshots map[string]snapshot.Status `json:",omitempty"`
 	// IsLeader and HasNoLeader describe the manager that has made the report. Only [Doctor.Watch] sets them.
 	IsLeader, HasNoLeader bool `json:"-"`
 	// Included has the keys of the faults that are only told as a part of another, such as that of a dead node.
@@ -49,6 +52,8 @@ type Facts struct {
 type SwarmFacts struct {
 	Examiner   string    // hostname
 	LastBackup time.Time // zero for none
+	Snapshots  snapshot.Overview
+	Unsaved    []string // the owner of each volume that gets no snapshots
 	// Unsigned has the names of the nodes that have waited for a certificate for longer than signTime.
 	Unsigned    []string
 	ExternalCAs []string // URLs
@@ -112,6 +117,8 @@ type NodeFacts struct {
 	SharedFlags map[string]string `json:",omitempty"`
 	// Notes are about errors that the node has logged recently. Earlier releases send none.
 	Notes []finding.Finding `json:",omitempty"`
+	// LacksRestic is set if the machine has no restic. Earlier releases never set it.
+	LacksRestic bool `json:",omitempty"`
 }
 
 // RaftFacts is a manager's view of the others. It has node IDs.

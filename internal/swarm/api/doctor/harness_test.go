@@ -68,6 +68,7 @@ type machine struct {
 
 	frozen       bool // accepts connections, and answers nothing
 	engineFrozen bool
+	lacksRestic  bool
 	refuses      bool        // connections to its manager
 	tunnelClosed atomic.Bool // drops incoming probes
 }
@@ -130,9 +131,10 @@ func (s *swarm) add(number int, manages bool) {
 func (m *machine) start() {
 	m.Doctor = doctor.New(doctor.Config{
 		Node: m, Tunnels: m, Version: m.version, Engine: m.examineEngine, Dial: m.swarm.dialManager,
-		Findings: func() []finding.Finding { return slices.Clone(m.posted) },
-		Dirs:     func() []string { return m.dirs },
-		Logger:   m.logger,
+		Findings:  func() []finding.Finding { return slices.Clone(m.posted) },
+		Dirs:      func() []string { return m.dirs },
+		Logger:    m.logger,
+		HasRestic: func() bool { return !m.lacksRestic },
 	})
 }
 

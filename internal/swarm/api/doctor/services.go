@@ -39,6 +39,15 @@ func (w *SwarmFacts) checkServices(v *store.View, now time.Time, lostHomes map[s
 	slices.SortFunc(all, func(a, b manager.ServiceCounts) int { return cmp.Compare(a.Name, b.Name) })
 	for _, counts := range all {
 		s := service{ServiceCounts: counts, stored: v.Services.ByName(counts.Name), view: v, now: now}
+		// An ordinary restore ends before a message is sent.
+		if labels, owner := s.stored.GetSpec().GetAnnotations().GetLabels(), ownerOf(s.stored); skeplabel.IsRestoring(labels) {
+			f := finding.Finding{Check: finding.Snapshot, Subject: "restore of " + owner, Cause: "The " + owner + " is stopped for a restore."}
+			f.Remedy = "Run " + skeplabel.RestoreCommand(labels) + " again if that was interrupted."
+			if !slices.ContainsFunc(w.Findings, func(other finding.Finding) bool { return other.Key() == f.Key() }) {
+				w.Findings = append(w.Findings, f)
+			}
+			continue
+		}
 		if skeplabel.IsHeld(s.stored.GetSpec()) {
 			w.Notes = append(w.Notes, *s.finding("was created by a deploy that has not started it yet.",
 				"If that deploy has ended, run skep deploy again.", time.Time{}))

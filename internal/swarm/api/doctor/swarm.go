@@ -20,6 +20,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/users"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/finding"
 )
@@ -68,6 +69,7 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 	})
 	view, now := s.View(), time.Now()
 	swarm.Consequences, swarm.Outages = map[string][]finding.Finding{}, map[string]bool{}
+	swarm.Snapshots = volumes.SnapshotOverview(view)
 	swarm.checkServices(view, now, swarm.checkVolumes(view, d.cfg.Volumes))
 	swarm.checkStandbys(view, now)
 	swarm.checkRoot(view, now)

@@ -144,11 +144,14 @@ func (w *SwarmFacts) checkStandbys(v *store.View, now time.Time) {
 	w.adviseCopies(v, users, all)
 }
 
-// adviseCopies adds a note for each owner that writes to data without a standby.
+// adviseCopies adds a note for each owner that writes to data without a standby. It also fills w.Unsaved.
 func (w *SwarmFacts) adviseCopies(v *store.View, users map[string][]*volumes.User, standbys map[string]*volumestatus.Standby) {
 	uncopied := map[string][]string{} // by owner
 	for r := range volumes.All(v) {
 		writer := slices.IndexFunc(users[r.Name], func(u *volumes.User) bool { return u.Mount.Bound && u.Mount.Writes })
+		if writer >= 0 && w.isUnsaved(users[r.Name][writer].Service) {
+			w.Unsaved = append(w.Unsaved, ownerOf(users[r.Name][writer].Service))
+		}
 		if writer >= 0 && r.State == localvolume.Placed && standbys[r.Name] == nil {
 			owner := ownerOf(users[r.Name][writer].Service)
 			uncopied[owner] = append(uncopied[owner], r.Name)

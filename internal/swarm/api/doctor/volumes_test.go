@@ -42,6 +42,7 @@ func withStandby(lacksData bool) func(*swarm) {
 		err := s.store.Update(s.t.Context(), func(tx *store.Tx) error {
 			service := proto.CloneOf(tx.Services.Get("s"))
 			service.Spec.Annotations.Labels["skep.standby"] = "5m"
+			service.Spec.Annotations.Labels["skep.snapshot"] = "false"
 			service.Spec.Task.GetContainer().Mounts[0].Readonly = false
 			if err := tx.Update(service); err != nil {
 				return err
@@ -130,11 +131,12 @@ func withShop(copied int, homes ...string) func(*swarm) {
 
 func TestExamine_reportsTheDataOfAStackOnce(t *testing.T) {
 	const problem = "volume: stack shop: the standby on n3 has a problem" // these nodes cannot copy
+	const unsaved = "snapshot: the data of stack shop."
 	runScenarios(t, []scenario{
-		{name: "one home", cause: withShop(0, "id4", "id4"), notes: []string{"volume: shop has no copy of v0 and v1"}},
-		{name: "two homes", cause: withShop(0, "id4", "id5"), notes: []string{"volume: no copy", "volume: shop needs 2 machines"}},
-		{name: "lost home", cause: withShop(2, "id9", "id9"), faults: []string{"volume: removed from the swarm: v0 and v1"}},
-		{name: "standby", cause: withShop(2, "id4", "id4"), notes: []string{problem}},
-		{name: "partly protected", cause: withShop(1, "id4", "id4"), notes: []string{problem, "volume: no copy of v1"}},
+		{name: "one home", cause: withShop(0, "id4", "id4"), notes: []string{"volume: shop has no copy of v0 and v1", unsaved}},
+		{name: "two homes", cause: withShop(0, "id4", "id5"), notes: []string{"volume: no copy", "volume: shop needs 2 machines", unsaved}},
+		{name: "lost home", cause: withShop(2, "id9", "id9"), faults: []string{"volume: removed from the swarm: v0 and v1"}, notes: []string{unsaved}},
+		{name: "standby", cause: withShop(2, "id4", "id4"), notes: []string{problem, unsaved}},
+		{name: "partly protected", cause: withShop(1, "id4", "id4"), notes: []string{problem, "volume: no copy of v1", unsaved}},
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -49,6 +50,7 @@ func WaysOut(v *store.View, suits func(*swarmv1.Node) bool, records ...*localvol
 		return a.ways
 	}
 	a.offerFailovers()
+	a.offerSnapshot()
 	var obstacle error
 	for _, lost := range a.records {
 		obstacle = cmp.Or(obstacle, CheckIdle(v, lost, ""))
@@ -177,6 +179,21 @@ func (a *advice) offerFailovers() {
 
 func recordsExcept(records []*localvolume.Record, names []string) []*localvolume.Record {
 	return slices.DeleteFunc(slices.Clone(records), func(r *localvolume.Record) bool { return slices.Contains(names, r.Name) })
+}
+
+// offerSnapshot offers the stack's last snapshot. A restore stops the services itself. The text has a time and no age,
+// because tasks store it.
+func (a *advice) offerSnapshot() {
+	stack := a.records[0].Stack
+	if last := SnapshotOverview(a.view).Stacks[stack].Time; !last.IsZero() {
+		text := "return the whole stack to its snapshot of " + last.UTC().Format("2006-01-02 15:04 UTC")
+		a.ways = append(a.ways, volumestatus.Way{Kind: volumestatus.Restore, Text: text, Command: "skep snapshot restore " + stack})
+	}
+}
+
+// SnapshotOverview returns what the store has about snapshots.
+func SnapshotOverview(v *store.View) snapshot.Overview {
+	return snapshot.OverviewOf(v.Secrets.ByName(snapshot.SettingsName), v.Resources.ByName(snapshot.RecordName), v.Services.Unordered())
 }
 
 // offerOlderCopy offers the node with the latest recorded copies of all the data. An untracked volume of the same name

@@ -26,6 +26,7 @@ const (
 	MoveData WayKind = "move"
 	Failover WayKind = "failover"
 	UseCopy  WayKind = "use"
+	Restore  WayKind = "restore" // of a snapshot
 	Import   WayKind = "import"
 	GiveUp   WayKind = "give-up"
 )

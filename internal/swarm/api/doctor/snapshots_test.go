@@ -1,0 +1,117 @@
+package doctor_test
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/anypb"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
+)
+
+type statuses = map[string]snapshot.Status
+
+func (s *swarm) setUpSnapshots(r snapshot.Record) {
+	settings, _ := json.Marshal(snapshot.Settings{Schedule: snapshot.DefaultSchedule, Since: time.Now()})
+	record, _ := json.Marshal(r)
+	s.create(
+		&swarmv1.Secret{Id: "settings", Spec: &swarmv1.SecretSpec{Annotations: &swarmv1.Annotations{Name: snapshot.SettingsName}, Data: settings}},
+		&swarmv1.Extension{Id: "kind", Annotations: &swarmv1.Annotations{Name: snapshot.RecordKind}},
+		&swarmv1.Resource{
+			Id: "record", Kind: snapshot.RecordKind, Annotations: &swarmv1.Annotations{Name: snapshot.RecordName},
+			Payload: &anypb.Any{Value: record},
+		})
+}
+
+// addWriter adds a service without replicas that has a volume.
+func (s *swarm) addWriter(name string, labels map[string]string) {
+	container := &swarmv1.ContainerSpec{Mounts: []*swarmv1.Mount{{Type: swarmv1.Mount_VOLUME, Source: name}}}
+	s.create(&swarmv1.Service{Id: name, Spec: &swarmv1.ServiceSpec{
+		Annotations: &swarmv1.Annotations{Name: name, Labels: labels},
+		Mode:        &swarmv1.ServiceSpec_Replicated{Replicated: &swarmv1.ReplicatedService{}},
+		Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},
+	}})
+	record := &localvolume.Record{Name: name, State: localvolume.GivenUp} // so that there is no advice about a standby
+	if err := s.store.Update(s.t.Context(), func(tx *store.Tx) error { return volumes.Put(tx, record) }); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func TestExamine_checksSnapshots(t *testing.T) {
+	// A bubble begins at midnight, three hours before the schedule.
+	saved := func(change func(*swarm, *snapshot.Record), wait time.Duration) func(*swarm) {
+		return func(s *swarm) {
+			good := snapshot.Status{Time: time.Now()}
+			r := snapshot.Record{Stacks: statuses{"a": good, "b": good}, Swarm: good, Upkeep: good}
+			for stack := range r.Stacks {
+				s.addWriter(stack+"_db", map[string]string{swarmv1.LabelStack: stack})
+			}
+			if change != nil {
+				change(s, &r)
+			}
+			s.lastBackup = time.Time{}
+			s.setUpSnapshots(r)
+			time.Sleep(wait)
+		}
+	}
+	runScenarios(t, []scenario{
+		{name: "saved", cause: saved(nil, 5*time.Hour)},
+		{name: "late", cause: saved(nil, 7*time.Hour), faults: []string{"snapshot: late for stack a, stack b and the swarm's state"}},
+		{name: "new stack", cause: saved(func(_ *swarm, r *snapshot.Record) { delete(r.Stacks, "b") }, 0),
+			notes: []string{"snapshot: no snapshot of stack b yet"}},
+		{name: "separate failures", cause: saved(func(_ *swarm, r *snapshot.Record) {
+			r.Stacks["b"], r.Upkeep.Error = snapshot.Status{Error: "n4 is down"}, "damaged."
+		}, 0), faults: []string{"snapshot: stack b has failed: n4 is down", "snapshot: checked: damaged"}},
+		{name: "no repository", cause: saved(func(_ *swarm, r *snapshot.Record) {
+			r.Stacks, r.Swarm.Error = statuses{"a": {Error: "timeout 1"}, "b": {Error: "timeout 2"}}, "timeout 3"
+		}, 0), faults: []string{"snapshot: stack a, stack b and the swarm's state: timeout 3"}},
+		{name: "no restic", cause: saved(func(s *swarm, _ *snapshot.Record) { s.n(2).lacksRestic, s.n(5).lacksRestic = true, true }, 0),
+			faults: []string{"snapshot n2: restic is missing on n2."}},
+		{name: "outside of stacks", cause: saved(func(s *swarm, _ *snapshot.Record) {
+			s.addWriter("db", nil)
+			s.addWriter("cache", map[string]string{skeplabel.Snapshot: "false"})
+		}, 0), notes: []string{"snapshot: the data of service db."}},
+		{name: "not set up", cause: func(s *swarm) {
+			s.n(2).lacksRestic = true
+			s.addWriter("a_db", map[string]string{swarmv1.LabelStack: "a"})
+		}, notes: []string{"snapshot: the data of stack a."}},
+	})
+}
+
+func TestExamine_repeatsOnlyARestoreThatAsksFirst(t *testing.T) {
+	for arguments, shown := range map[string]string{
+		"0123abcd 4567abcd --node n2": "0123abcd 4567abcd --node n2", "0123abcd; date": "ID", "--all -y": "ID",
+	} {
+		inSwarm(t, 1, 1, func(s *swarm) {
+			labels := map[string]string{swarmv1.LabelStack: "a", skeplabel.HeldLabel: skeplabel.HeldByRestore + arguments}
+			s.addWriter("a_db", labels)
+			s.addWriter("a_web", labels)
+			r := s.examine()
+			want(t, "notes", r.Notes, "snapshot: No snapshot")
+			if len(r.Findings) != 1 || !strings.Contains(r.Findings[0].Remedy, "skep snapshot restore "+shown+" again") {
+				t.Errorf("%s: got %+v", arguments, r.Findings)
+			}
+		})
+	}
+}
+
+func TestExamine_offersTheSnapshotOfLostData(t *testing.T) {
+	for stack, isOffered := range map[string]bool{"shop": true, "other": false} {
+		inSwarm(t, 5, 3, func(s *swarm) {
+			withShop(0, "id9")(s)
+			s.setUpSnapshots(snapshot.Record{Stacks: statuses{stack: {Time: time.Now()}}})
+			r := s.examine()
+			const way = "snapshot of 2000-01-01 00:00 UTC: skep snapshot restore shop;"
+			if strings.Contains(r.Findings[0].Remedy, way) != isOffered || r.Snapshots["shop"].Time.IsZero() == isOffered {
+				t.Errorf("with a snapshot of %s: got %+v", stack, r)
+			}
+		})
+	}
+}
