@@ -21,7 +21,6 @@ import (
 // TestLostDisks_loseMinutes destroys the machine of a database, and then all machines.
 func TestLostDisks_loseMinutes(t *testing.T) {
 	t.Parallel()
-	labtest.Program(t, "restic")
 	s, images := newSwarm(t, "worker"), labtest.ImageTar(t, postgresImage, programs.PostgresFiles(t))
 	must(t, s.lab.Load(t.Context(), images, "n1", "n2"))
 	s.docker(t, createArgs("db", "shop_data", "--network", "host", "--stop-signal", "SIGINT", "--env", "TZ=GMT",
@@ -46,8 +45,7 @@ func TestLostDisks_loseMinutes(t *testing.T) {
 
 	vault, safe := t.TempDir(), db.rows()
 	key, backup := filepath.Join(s.dir, "key"), filepath.Join(s.dir, "backup")
-	const restic = "export RESTIC_REPOSITORY=$1/repository RESTIC_PASSWORD=secret RESTIC_CACHE_DIR=$1/cache\n"
-	s.shell(t, vault, restic+"restic init; skep backup --create-key $2\n"+recipe(t, "restic backup", vault), vault, key)
+	s.shell(t, vault, "skep backup --create-key $1; skep volume export -o shop_data.tar shop_data", key)
 	s.run(t, s.n1, s.exe, "backup", "--state-dir", s.n1.stateDir, "--key-file", key, backup)
 	s.powerOff(t, s.n1)
 	s.powerOff(t, s.n3)
@@ -60,20 +58,8 @@ func TestLostDisks_loseMinutes(t *testing.T) {
 		"--advertise-addr", s.n1.Addr.String(), backup)
 	s.startDaemon(t, s.n1)
 	s.waitForReason(t, "db", "waits for the volume shop_data")
-	t.Log(s.shell(t, vault, restic+recipe(t, "restic dump", vault), vault))
+	t.Log(s.shell(t, vault, "skep volume import -i shop_data.tar shop_data"))
 	db.check(t, s.n1)
-}
-
-// recipe returns the commands in the manual that contain a phrase. They work in dir instead of their own directory.
-func recipe(t *testing.T, phrase, dir string) string {
-	t.Helper()
-	page, err := os.ReadFile("../../docs/operating/backups.md")
-	must(t, err)
-	block := regexp.MustCompile("```sh\n([^`]*" + phrase + "[^`]*)```").FindSubmatch(page)
-	if block == nil {
-		t.Fatalf("the manual has no commands with %q", phrase)
-	}
-	return strings.ReplaceAll(string(block[1]), "/var/backups", dir)
 }
 
 // keepOnly forgets the rows that a loss of data may take.

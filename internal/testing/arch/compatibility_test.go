@@ -32,6 +32,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/api/volumefiles"
 	"github.com/skep/skep/internal/swarm/manager"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 )
 
 var update = flag.Bool("update", false, "add what is new to the lists in testdata; nothing is removed from them")
@@ -169,7 +170,8 @@ func metricNames(t *testing.T) []string {
 	})
 	m.WatchHealth(func() metrics.Health {
 		return metrics.Health{Findings: map[string]int{"": 1}, Paths: map[metrics.Path]bool{{}: true},
-			LastBackup: time.Now(), Faults: map[metrics.Fault]time.Time{{}: time.Now()}}
+			LastBackup: time.Now(), Faults: map[metrics.Fault]time.Time{{}: time.Now()},
+			Snapshots: snapshot.Overview{Stacks: map[string]snapshot.Status{"shop": {}}}}
 	})
 	m.WatchDisk(func() metrics.Disk { return metrics.Disk{Measured: true} })
 	m.Request(http.MethodGet, "/info", http.StatusOK, 0)
