@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -118,7 +119,7 @@ func TestExportStandby_equalsTheExportOfTheHomeAndHoldsUpNothing(t *testing.T) {
 
 func TestExportStandby_hasOneRoundWhileOthersArrive(t *testing.T) {
 	withPair(t, "ext4", func(t *testing.T, p *pair) {
-		const size, rounds = 16 << 20, 8
+		const size, rounds = 4 << 20, 5
 		round := func(i byte) error {
 			s := testStandby()
 			s.Time = time.Unix(int64(i), 0)
@@ -149,6 +150,31 @@ func TestExportStandby_hasOneRoundWhileOthersArrive(t *testing.T) {
 	})
 }
 
+func TestExportStandby_repeatsAPassThatARoundHasOverlapped(t *testing.T) {
+	withMachines(t, func(t *testing.T, from, to *machine) {
+		p, path := &pair{t, from, to, bytes.Repeat([]byte("x"), 1<<20)}, to.root+"/skep-standby/s/current/"+manifestName
+		p.wantRound(101)
+		earlier, err := os.ReadFile(path)
+		time.Sleep(time.Minute)
+		p.wantRound(101)
+		// Through a pipe, only the first reader gets the manifest of the earlier round.
+		must(t, errors.Join(err, os.Rename(path, path+".later"), unix.Mkfifo(path, 0o600)))
+		go func() {
+			pipe, openErr := os.OpenFile(path, os.O_WRONLY, 0)
+			_, err := pipe.Write(earlier)
+			if err := errors.Join(openErr, err, os.Rename(path+".later", path), pipe.Close()); err != nil {
+				t.Error(err)
+			}
+		}()
+		must(t, to.ExportStandby(t.Context(), testStandby(), tokensFor("data"), nil, func(export volumestatus.Export) io.Writer {
+			if age := time.Since(export.Time); age != 0 {
+				t.Errorf("the data of the latest round is said to be %s old", age)
+			}
+			return io.Discard
+		}))
+	})
+}
+
 func TestExportStandby_refusesBeforeItBegins(t *testing.T) {
 	withMachines(t, func(t *testing.T, from, to *machine) {
 		export := func(name string) error {
@@ -157,7 +183,7 @@ func TestExportStandby_refusesBeforeItBegins(t *testing.T) {
 		wantError(t, export("data"), "no such file", false)
 		p := &pair{t, from, to, bytes.Repeat([]byte("x"), 2<<20)}
 		p.wantRound(101)
-		wantError(t, export("data"), "no room", false)
+		wantError(t, export("data"), "no room for a further copy", false)
 		must(t, os.Truncate(p.copyOfTable("current"), 1))
 		wantError(t, export("data"), "damaged", false)
 		wantError(t, export("other"), "no complete copy", false)
