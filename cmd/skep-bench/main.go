@@ -24,6 +24,7 @@ import (
 	"github.com/skep/skep/bench/relay"
 	"github.com/skep/skep/bench/scenario"
 	"github.com/skep/skep/bench/services"
+	"github.com/skep/skep/bench/snapshots"
 	"github.com/skep/skep/bench/standby"
 	"github.com/skep/skep/bench/ui"
 	"github.com/skep/skep/bench/update"
@@ -48,6 +49,7 @@ func commands() []command {
 		{"copies", copies.New, "the freeze of a standby beside rsync, and the downtime of a move"},
 		{"standby", standby.New, "the standby of a busy PostgreSQL, beside btrfs send and rsync"},
 		{"failover", failover.New, "the outage and the lost writes when machines lose their power"},
+		{"snapshots", snapshots.New, "saving and restoring a stack, beside restic alone"},
 		{"network", network.New, "paths to a container, and what networks cost a node"},
 		{"oneapi", oneapi.New, "reaching a container through a manager"},
 		{"access", access.New, "the checks of roles in docker service ls"},
