@@ -232,7 +232,7 @@ func (p *planner) checkSnapshots() {
 		if p.isOwn(s.Spec.Labels) && skeplabel.IsRestoring(s.Spec.Labels) {
 			p.refuse("service %s is held by a restore that has not ended: wait for it, or repeat it (%s). To give up, with "+
 				"data that may be half restored: docker service update --label-rm %s %[1]s",
-				s.Spec.Name, skeplabel.HeldByRestore+"ID", skeplabel.HeldLabel)
+				s.Spec.Name, skeplabel.RestoreCommand(s.Spec.Labels), skeplabel.HeldLabel)
 		}
 	}
 	for _, want := range p.want.Services {

@@ -27,7 +27,7 @@ func TestPlans_pointToSnapshotsOnlyIfADatabaseGetsAnotherImage(t *testing.T) {
 }
 
 func TestPlans_refuseAStackDuringItsRestore(t *testing.T) {
-	for args, shown := range map[string]string{"0123abcd": "ID", "0123abcd; reboot": "ID"} {
+	for args, shown := range map[string]string{"0123abcd": "0123abcd", "0123abcd; reboot": "ID"} {
 		w := newWorld(t).deploy("services: {db: {image: a}}")
 		w.Services[0].Spec.Labels[skeplabel.HeldLabel] = skeplabel.HeldByRestore + args
 		want := []string{"refused: service shop_db", "(skep snapshot restore " + shown + ")", "--label-rm skep-deploy.held shop_db"}

@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/resource"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 )
@@ -60,7 +61,7 @@ func (s *Server) due() (w work) {
 	if replica == nil || !s.Node.Leads() {
 		return w
 	}
-	o, now := overviewOf(replica.View()), time.Now()
+	o, now := volumes.SnapshotOverview(replica.View()), time.Now()
 	isDue := func(status snapshot.Status) bool { return !status.Due.IsZero() && !status.Due.After(now) }
 	maps.DeleteFunc(o.Stacks, func(_ string, status snapshot.Status) bool { return !isDue(status) })
 	return work{stacks: slices.Sorted(maps.Keys(o.Stacks)), swarm: isDue(o.Swarm), upkeep: isDue(o.Upkeep)}
@@ -73,7 +74,7 @@ func (j *job) create(ctx context.Context, r snapshot.CreateRequest) error {
 	}
 	w := work{stacks: slices.Compact(slices.Sorted(slices.Values(r.Stacks)))}
 	if len(w.stacks) == 0 {
-		w.stacks, w.swarm = slices.Sorted(maps.Keys(overviewOf(view).Stacks)), access.UserOf(ctx).IsAdmin()
+		w.stacks, w.swarm = slices.Sorted(maps.Keys(volumes.SnapshotOverview(view).Stacks)), access.UserOf(ctx).IsAdmin()
 		w.stacks = slices.DeleteFunc(w.stacks, func(stack string) bool { return checkStacks(ctx, stack) != nil })
 	}
 	dockerapi.Identify(ctx, "", strings.Join(w.stacks, ","))
@@ -164,7 +165,7 @@ func (j *job) record(ctx context.Context, s step, result snapshot.Status) error 
 		if now := snapshot.SettingsOf(v.Secrets.ByName(snapshot.SettingsName)); now == nil || now.RepositoryID != j.settings.RepositoryID {
 			return errors.New("it no longer uses that repository")
 		}
-		stored, stacks := v.Resources.ByName(snapshot.RecordName), overviewOf(v).Stacks
+		stored, stacks := v.Resources.ByName(snapshot.RecordName), volumes.SnapshotOverview(v).Stacks
 		r := j.settings.RecordOf(stored)
 		s.store(&r, result)
 		maps.DeleteFunc(r.Stacks, func(name string, _ snapshot.Status) bool { return stacks[name].Due.IsZero() })

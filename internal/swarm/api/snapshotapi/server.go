@@ -25,6 +25,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/api/userapi"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/node"
 )
@@ -112,16 +113,13 @@ func plain(err error) error {
 	return err
 }
 
-func overviewOf(v *store.View) snapshot.Overview {
-	return snapshot.OverviewOf(v.Secrets.ByName(snapshot.SettingsName), v.Resources.ByName(snapshot.RecordName), v.Services.Unordered())
-}
 
 func (s *Server) overview(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
 	view, err := s.view(r.Context())
 	if err != nil {
 		return err
 	}
-	o := overviewOf(view)
+	o := volumes.SnapshotOverview(view)
 	if !access.UserOf(r.Context()).IsAdmin() {
 		o.Repository, o.Swarm, o.Upkeep = "", snapshot.Status{}, snapshot.Status{}
 		maps.DeleteFunc(o.Stacks, func(stack string, _ snapshot.Status) bool { return checkStacks(r.Context(), stack) != nil })

@@ -52,7 +52,7 @@ func (p *Plan) addLoad(l *Load, node *swarmv1.Node) {
 			"--label-add", words.List(l.Names), strings.Join(needs, ", "))
 	}
 	p.Loads = append(p.Loads, l)
-	p.say("put %s on %s (%s); present data stays as an older copy", words.List(l.Names), l.Node, units.BytesSize(float64(l.Size)))
+	p.say("put %s on %s (%s); any data of that name stays as an older copy", words.List(l.Names), l.Node, units.BytesSize(float64(l.Size)))
 }
 
 // loadOf returns the load that has a volume or a path, or nil.
