@@ -5,16 +5,22 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // answerTimeout limits the commands that move little data. Newer releases of restic would retry for 15 minutes.
 const answerTimeout = time.Minute
+
+// pipeSize holds about one chunk of restic, so that restic and skep work at the same time.
+const pipeSize = 1 << 20
 
 // Client works on one repository, with one command at a time. It adds the key of an SFTP server to KnownHosts.
 type Client struct {
@@ -70,7 +76,19 @@ func (c *Client) Snapshots(ctx context.Context) (all []Snapshot, _ error) {
 
 // Dump writes the file of a snapshot. It does not write to the repository.
 func (c *Client) Dump(ctx context.Context, s Snapshot, to io.Writer) error {
-	return c.run(ctx, nil, to, "dump", "--quiet", "--no-lock", s.ID, s.Paths[0])
+	in, out, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	enlarge(out)
+	var copying errgroup.Group
+	copying.Go(func() error {
+		defer in.Close()                                                             // after a failure, this ends restic
+		_, err := io.CopyBuffer(to, struct{ io.Reader }{in}, make([]byte, pipeSize)) // a file would use its own buffer
+		return err
+	})
+	err = errors.Join(c.run(ctx, nil, out, "dump", "--quiet", "--no-lock", s.ID, s.Paths[0]), out.Close())
+	return cmp.Or(copying.Wait(), err)
 }
 
 // Backup stores the output of write as a snapshot with one file. If write fails, restic is interrupted before it sees the
@@ -81,6 +99,7 @@ func (c *Client) Backup(ctx context.Context, host, file string, tags []string, w
 		return err
 	}
 	defer out.Close()
+	enlarge(in)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var running sync.WaitGroup

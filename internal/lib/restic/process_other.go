@@ -2,6 +2,11 @@
 
 package restic
 
-import "syscall"
+import (
+	"os"
+	"syscall"
+)
 
 func processAttributes() *syscall.SysProcAttr { return nil }
+
+func enlarge(*os.File) {}

@@ -137,6 +137,9 @@ func (u *unpacker) createRegular(f file, size int64, content io.Reader) error {
 		if _, err = io.ReadFull(content, piece); err == nil && !isZero(piece) {
 			err = u.writePiece(fd, piece, offset)
 		}
+		if offset > 0 && offset%writebackSize == 0 {
+			_ = unix.SyncFileRange(fd, offset-writebackSize, writebackSize, unix.SYNC_FILE_RANGE_WRITE) // only a hint
+		}
 	}
 	return errors.Join(err, unix.Close(fd))
 }
