@@ -4,14 +4,10 @@ package notify_test
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"net/netip"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -25,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/testing/longtest"
 	"github.com/skep/skep/test/programs"
+	"github.com/skep/skep/test/shellswarm"
 )
 
 const (
@@ -32,19 +29,13 @@ const (
 	hub   = "10.99.0.1"
 	// token is in all URLs, and in the output of a task.
 	token = "s3cret"
-	// waitTimeout detects hangs. It does not measure speed.
-	waitTimeout = 5 * time.Minute
 	// silence is longer than any message takes.
 	silence = 3 * time.Minute
 )
 
 // swarm sends to a webhook and to both ports of a mail server.
 type swarm struct {
-	t        *testing.T
-	lab      *lab.Lab
-	exe, dir string
-	daemons  map[string]*labtest.Process
-	manager  string // gets the commands
+	*shellswarm.Swarm
 
 	heartbeats, late atomic.Int32
 	hangs            atomic.Bool // the webhook /late
@@ -62,28 +53,16 @@ func newSwarm(t *testing.T, managers, workers int) *swarm {
 	t.Parallel()
 	labtest.Skip(t)
 	labtest.Program(t, "aiosmtpd")
-	s := &swarm{t: t, exe: labtest.Binary(t), daemons: map[string]*labtest.Process{}, manager: "n1"}
-	s.lab = labtest.Up(t, lab.Config{Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, image)}}, managers+workers)
-	s.dir = filepath.Join(s.lab.Dir(), "skep")
-	s.must(os.Mkdir(s.dir, 0o700))
+	s := &swarm{Swarm: shellswarm.New(t, lab.Config{Images: []string{programs.TinyImage(t, image)}}, managers+workers)}
+	s.DaemonEnv = []string{"SSL_CERT_FILE=" + s.Dir + "/cert.pem"}
 	s.serveWebhooks()
 	s.serveMail()
-	first := s.lab.Machines()[0].Addr.String()
-	for i, m := range s.lab.Machines() {
-		s.in(m.Name, "mkdir -p /run/skep && mount -t tmpfs -o size=100m small /run/skep")
-		s.start(m.Name, s.exe)
-		role := "worker"
-		if i < managers {
-			role = "manager"
-		}
-		if i == 0 {
-			s.run("docker swarm init --advertise-addr " + first)
-		} else {
-			s.run(fmt.Sprintf("docker -H %s swarm join --token $(docker swarm join-token -q %s) %s", s.host(m.Name), role, first))
-		}
+	for _, m := range s.Lab.Machines() {
+		s.In(m.Name, "mkdir -p /run/skep && mount -t tmpfs -o size=100m small /run/skep")
 	}
-	s.run("echo http://" + hub + "/hook/" + token + " | $SKEP notify add -")
-	s.run("$SKEP notify add " + mailURL("smtp", token) + " && $SKEP notify add " + mailURL("smtps", token))
+	s.Form(managers)
+	s.Run("echo http://" + hub + "/hook/" + token + " | $SKEP notify add -")
+	s.Run("$SKEP notify add " + mailURL("smtp", token) + " && $SKEP notify add " + mailURL("smtps", token))
 	return s
 }
 
@@ -108,86 +87,27 @@ func (s *swarm) serveWebhooks() {
 		defer s.mu.Unlock()
 		s.messages = append(s.messages, m)
 	})
-	listener, err := s.lab.Listen(s.t.Context(), netip.MustParseAddrPort(hub+":80"))
-	s.must(err)
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: waitTimeout}
-	go func() { _ = server.Serve(listener) }()
-	s.t.Cleanup(func() {
-		_ = server.Close()
+	s.Serve(hub, mux)
+	s.T.Cleanup(func() {
 		for _, m := range s.received() {
-			s.t.Logf("%s %s\n%s", m.arrived.Format(time.TimeOnly), m.Title, m.Text)
+			s.T.Logf("%s %s\n%s", m.arrived.Format(time.TimeOnly), m.Title, m.Text)
 		}
 	})
 }
 
 func (s *swarm) serveMail() {
-	s.run("openssl req -x509 -newkey ed25519 -nodes -keyout key.pem -out cert.pem -subj /CN=mail -addext subjectAltName=IP:" + hub)
+	s.Run("openssl req -x509 -newkey ed25519 -nodes -keyout key.pem -out cert.pem -subj /CN=mail -addext subjectAltName=IP:" + hub)
 	script, err := filepath.Abs("testdata/mailserver.py")
-	s.must(err)
-	server := s.process(lab.Hub, "/usr/bin/python3", script, hub, s.dir)
-	s.eventually(func() error { return check(strings.Contains(server.Tail(3000), "ready\n"), server.Tail(3000)) })
-}
-
-func (s *swarm) process(machine, exe string, args ...string) *labtest.Process {
-	p := &labtest.Process{Lab: s.lab, In: machine, Exe: exe, Args: args, Log: filepath.Join(s.dir, machine+".log")}
-	p.Start(s.t)
-	s.t.Cleanup(func() {
-		if p.Stop(s.t); s.t.Failed() {
-			s.t.Logf("last log lines of %s:\n%s", machine, p.Tail(1500))
-		}
-	})
-	return p
-}
-
-func (s *swarm) host(name string) string { return "unix://" + filepath.Join(s.dir, name+".sock") }
-
-func (s *swarm) start(name, exe string) {
-	s.daemons[name] = s.process(name, "env", "SSL_CERT_FILE="+s.dir+"/cert.pem", "NO_PROXY=*", "DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1",
-		exe, "daemon", "--state-dir", filepath.Join(s.dir, name), "-H", s.host(name))
-	s.eventually(func() error { return labtest.Get(s.host(name), "/_ping", nil) })
-}
-
-func (s *swarm) crash(names ...string) { s.must(s.lab.Crash(s.t.Context(), names...)) }
-
-func (s *swarm) boot(names ...string) {
-	s.must(s.lab.Start(s.t.Context(), names...))
-	for _, name := range names {
-		s.start(name, s.exe)
-	}
-}
-
-func (s *swarm) try(machine, script string) (string, error) {
-	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
-	defer cancel()
-	out, err := s.lab.Command(ctx, machine, "env", "-C", s.dir, "SKEP="+s.exe, "DOCKER_CONFIG="+s.dir, "DOCKER_HOST="+s.host(s.manager),
-		"sh", "-c", script).CombinedOutput()
-	return string(out), check(err == nil, fmt.Sprintf("%s: %v: %s", script, err, out))
-}
-
-func (s *swarm) in(machine, script string) string {
-	s.t.Helper()
-	out, err := s.try(machine, script)
-	s.must(err)
-	return out
-}
-
-// run runs a script in the lab's LAN, and until repeats it until it succeeds.
-func (s *swarm) run(script string) string {
-	s.t.Helper()
-	return s.in(lab.Hub, script)
-}
-
-func (s *swarm) until(script string) {
-	s.t.Helper()
-	s.eventually(func() error {
-		_, err := s.try(lab.Hub, script)
-		return err
+	s.Must(err)
+	server := s.Process(lab.Hub, "/usr/bin/python3", script, hub, s.Dir)
+	s.Eventually(func() error {
+		return shellswarm.Check(strings.Contains(server.Tail(3000), "ready\n"), server.Tail(3000))
 	})
 }
 
 func (s *swarm) service(flags, command string) {
-	s.t.Helper()
-	s.run("docker service create -d --no-resolve-image " + flags + " " + image + " /bin/tiny " + command)
+	s.T.Helper()
+	s.Run("docker service create -d --no-resolve-image " + flags + " " + image + " /bin/tiny " + command)
 }
 
 func (s *swarm) received() []message {
@@ -208,46 +128,27 @@ func (s *swarm) matching(pattern string) (all []message) {
 
 // await waits for a message about each cause. Only the long run has a machine that is idle enough to limit the time.
 func (s *swarm) await(since time.Time, label string, causes ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, cause := range causes {
 		pattern := label + ": " + cause
-		s.eventually(func() error { return check(len(s.matching(pattern)) > 0, "no message has "+pattern) })
+		s.Eventually(func() error { return shellswarm.Check(len(s.matching(pattern)) > 0, "no message has "+pattern) })
 		took := s.matching(pattern)[0].arrived.Sub(since).Round(time.Second)
-		if s.t.Logf("%s after %s", pattern, took); took > 3*time.Minute && longtest.Enabled() {
-			s.t.Error("that is more than three minutes")
+		if s.T.Logf("%s after %s", pattern, took); took > 3*time.Minute && longtest.Enabled() {
+			s.T.Error("that is more than three minutes")
 		}
 	}
 }
 
 // wantCounts checks how often each cause has begun and ended, and that the mail server has as many messages as the webhook.
 func (s *swarm) wantCounts(times int, causes ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	for _, cause := range causes {
 		if begun, ended := len(s.matching("Fault: "+cause)), len(s.matching("Resolved: "+cause)); begun != times || ended != times {
-			s.t.Errorf("%q has begun %d times and ended %d times, want %d", cause, begun, ended, times)
+			s.T.Errorf("%q has begun %d times and ended %d times, want %d", cause, begun, ended, times)
 		}
 	}
-	s.eventually(func() error {
-		letters, err := filepath.Glob(s.dir + "/[45]*/new/*")
-		return cmp.Or(err, check(len(letters) == 2*len(s.received()), fmt.Sprint(len(letters), " mails on both ports")))
+	s.Eventually(func() error {
+		letters, err := filepath.Glob(s.Dir + "/[45]*/new/*")
+		return cmp.Or(err, shellswarm.Check(len(letters) == 2*len(s.received()), fmt.Sprint(len(letters), " mails on both ports")))
 	})
-}
-
-func (s *swarm) eventually(check func() error) {
-	s.t.Helper()
-	labtest.Eventually(s.t, waitTimeout, check)
-}
-
-func (s *swarm) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
-func check(ok bool, otherwise string) error {
-	if ok {
-		return nil
-	}
-	return errors.New(otherwise)
 }
