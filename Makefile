@@ -20,7 +20,7 @@ SIMULATION = ./internal/swarm/manager/simulation
 UNIT_WITHOUT_SIMULATION = $$(go list $(UNIT) | grep -v /simulation$$)
 # The longest packages start first: at the end they would leave the processors idle.
 INTEGRATION = $(addprefix ./test/,swarm network upgrade virtualengine volumes docs stores ha images) \
-	  $$(go list ./test/... | grep -vE '/(ui|takeover|chaos|failover|notify)$$')
+	  $$(go list ./test/... | grep -vE '/(ui|takeover|chaos|failover|notify|snapshots)$$')
 # With this overlay of Go's runtime, a seed gives the same run each time: see internal/testing/repeatable.
 OVERLAY = bin/overlay/overlay.json
 
@@ -113,8 +113,8 @@ test-simulation: $(OVERLAY) ## simulated swarms under random faults
 test-integration: setup-tests build ## the suites of test/ on real engines, with upgrades, restores and key-value stores
 	@$(GOTEST) -count=1 -p 4 -parallel 2 -timeout 40m $(INTEGRATION)
 
-test-outages: setup-tests build ## automatic failovers and messages on real engines; they mostly wait
-	@$(GOTEST) -count=1 -p 2 -timeout 20m ./test/failover ./test/notify
+test-outages: setup-tests build ## automatic failovers, messages and snapshots on real engines; they mostly wait
+	@$(GOTEST) -count=1 -p 3 -timeout 20m ./test/failover ./test/notify ./test/snapshots
 
 test-oldest: setup-tests build ## tasks, images and skep takeover on the oldest supported engine
 	@DOCKERD= ENGINE=$(OLDEST_ENGINE) $(GOTEST) -count=1 -short -p 1 -parallel 2 -timeout 30m \
@@ -152,7 +152,7 @@ durations: ## of the packages and tests of the last run, slowest first
 ## Longer searches, and measurements
 
 test-long: export SKEP_TEST_LONG = 1
-test-long: setup-tests build $(OVERLAY) ## new seeds, many more cases, and more combinations of engines; takes hours
+test-long: setup-clients build $(OVERLAY) ## new seeds, many more cases, and more combinations of engines; takes hours
 	@status=0; \
 	  $(GOTEST)-simulation -count=1 -timeout 10h -overlay $(OVERLAY) $(SIMULATION) || status=1; \
 	  $(GOTEST) -count=1 -timeout 10h $(UNIT_WITHOUT_SIMULATION) ./test/... && exit $$status
@@ -209,7 +209,7 @@ setup-journeys: ## also PostgreSQL and a registry
 setup-tests: ## also etcd, ZooKeeper, Chromium and the other programs that tests start
 	@scripts/setup.sh tests
 
-setup-clients: setup-tests ## also Ansible and, with micromamba, Traefik, OpenTofu, Consul and actionlint
+setup-clients: setup-tests ## also Ansible and, with micromamba, Traefik, OpenTofu, Consul, actionlint, restic and SeaweedFS
 	@scripts/setup.sh clients
 	@scripts/setup.sh conda
 

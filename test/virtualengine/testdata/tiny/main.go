@@ -29,6 +29,7 @@ var commands = map[string]func(args []string) error{
 	"echo":    echo,
 	"err":     complain,
 	"cat":     cat,
+	"show":    show,
 	"exit":    exit,
 	"env":     environment,
 	"id":      id,
@@ -121,6 +122,14 @@ func cat(args []string) error {
 		}
 	}
 	return nil
+}
+
+// show prints files as they are at its start, or an error, and then serves on port 80.
+func show(files []string) error {
+	if err := cat(files); err != nil {
+		fmt.Println(err)
+	}
+	return serve(nil)
 }
 
 // exit exits with the given status, at once or after a time.

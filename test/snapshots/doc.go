@@ -1,0 +1,2 @@
+// Package snapshots tests skep snapshot on real engines, with restic, OpenSSH and SeaweedFS.
+package snapshots

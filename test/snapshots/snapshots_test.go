@@ -1,0 +1,162 @@
+//go:build linux
+
+package snapshots_test
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
+	"github.com/skep/skep/internal/testing/longtest"
+	"github.com/skep/skep/test/shellswarm"
+	"github.com/skep/skep/test/users/usertest"
+)
+
+func TestSnapshots_bringEverythingBack(t *testing.T) {
+	saveAndLoseEverything(t, sftp(t, debianRestic(t)), refusesBadRepositories, returnsDataAndRelease, rehearses,
+		limitsDeployers, needsOnlyResticAndTar, survivesKilledRestore, reportsDownHome, survivesKilledUpload)
+}
+
+func TestSnapshots_workWithEachResticAndStorage(t *testing.T) {
+	longtest.Only(t)
+	t.Run("current-s3", func(t *testing.T) {
+		saveAndLoseEverything(t, s3(t, conda(t, "restic")), refusesBadRepositories, returnsDataAndRelease,
+			needsOnlyResticAndTar, reportsDownHome, survivesKilledUpload)
+	})
+	t.Run("current-sftp", func(t *testing.T) { saveAndLoseEverything(t, sftp(t, conda(t, "restic")), refusesBadRepositories) })
+	t.Run("debian-s3", func(t *testing.T) { saveAndLoseEverything(t, s3(t, debianRestic(t)), refusesBadRepositories) })
+}
+
+// saveAndLoseEverything sets snapshots up, runs some steps, and restores in another lab. Each step leaves release 1 and
+// the saved rows, both in the stacks and in their newest snapshots.
+func saveAndLoseEverything(t *testing.T, st storage, steps ...func(*swarm)) {
+	saved := false
+	t.Run("production", func(t *testing.T) {
+		s := newProduction(t, st)
+		s.snapshot("n2", "setup $LOGIN $REPO "+rarely)
+		for _, step := range steps {
+			step(s)
+		}
+		hidesCredentials(s)
+		saved = true
+	})
+	if saved {
+		t.Run("new machines", func(t *testing.T) { restoresOnNewMachines(t, st) })
+	}
+}
+
+func restoresOnNewMachines(t *testing.T, st storage) {
+	s := newMachines(t, st, "10.98.0.0/24")
+	for _, m := range s.Lab.Machines() {
+		s.In(m.Name, "hostname new-"+m.Name)
+	}
+	s.Form(3)
+	s.awaitNodes()
+	s.want(s.Run("docker node ls"), "new-n3")
+	before := s.Run(st.fingerprint)
+
+	s.snapshot("n3", "restore -y --all $LOGIN --from $REPO")
+	s.wantShop("shop", "1")
+	s.wantNo(s.Run(tiny("shop", "list /cache")), "row")
+	s.want(s.Run("docker stack ls --format {{.Name}}"), "^blog\nshop\n$")
+	s.want(s.Run("docker service inspect shop_web shop_invoices"), `"PublishedPort": 8080`, "traefik.http", "skep.schedule")
+
+	s.record("cd shop && RELEASE=4 TOKEN=token-4 $SKEP deploy")
+	s.wantShop("shop", "4")
+	for _, service := range []string{"shop_web", "blog_web"} {
+		atStart := s.Until("docker service logs " + service + " | grep .")
+		s.want(atStart, "named-saved")
+		s.wantNo(atStart, "no such file")
+	}
+	s.want(s.refused("n1", "create"), "skep snapshot setup")
+	if after := s.Run(st.fingerprint); after != before {
+		t.Errorf("the repository has changed from %s to %s", before, after)
+	}
+	hidesCredentials(s)
+}
+
+// refusesBadRepositories leaves the settings as they are, which later steps rely on.
+func refusesBadRepositories(s *swarm) {
+	s.Run("echo wrong-" + password + " >wrong")
+	s.want(s.refused("n3", "setup --password-file wrong $LOGIN $REPO"), "password.* is wrong")
+	s.want(s.refused("n1", "setup $LOGIN $UNREACHABLE"), "(?i)connection refused")
+}
+
+func returnsDataAndRelease(s *swarm) {
+	s.Run(tiny("shop", "remove /anonymous/row"))
+	s.write("shop", "later", "named", "path", "cache", "named/added")
+	s.deployShop("2", "COMPOSE_PROFILES=later")
+	blog := s.Run(tiny("blog", "id"))
+
+	s.snapshot("n3", "restore -y shop")
+	s.wantShop("shop", "1")
+	s.wantNo(s.Run("docker service ls && "+tiny("shop", "list /named")), "added")
+	s.want(s.Run(tiny("shop", "cat /cache/row")), "cache-later")
+	s.want(s.olderRows(), "named-later", "path-later")
+	s.want(s.Run(tiny("blog", "id")), regexp.MustCompile(`host=\w+`).FindString(blog))
+}
+
+func rehearses(s *swarm) {
+	// On the home of production, a name or a path that was kept would lead to its data.
+	s.snapshot("n1", "restore -y --as trial --node n2 shop")
+	s.wantShop("trial", "1")
+	s.write("trial", "rehearsed", "named", "anonymous", "path", "cache")
+	s.wantShop("shop", "1")
+	s.wantNo(s.Run(tiny("shop", "cat /cache/row")), "rehearsed")
+	s.wantNo(s.Run("docker service inspect $(docker stack services -q trial)"), `TargetPort|traefik|skep\.schedule`)
+	s.wantNo(s.Run("docker stack ps trial"), "invoices")
+	s.Run(tiny("shop", "get http://"+s.hub))
+	s.want(s.Run("! "+tiny("trial", "get http://"+s.hub)), "tiny: Get")
+	// The rehearsal stays, and the new machines must not get it.
+}
+
+func limitsDeployers(s *swarm) {
+	ids := s.listed()
+	s.Run("docker service update -d --cap-drop NET_ADMIN --env-add MODEST=1 blog_web")
+	s.Until(tiny("blog", "env | grep MODEST"))
+	admin := usertest.Admin{Lab: s.Lab, Exe: s.Exe, CLI: labtest.CLIs()[0], Host: s.Host("n2")}
+	deployer := admin.Add(s.T, "ci", "--role", "deployer", "--stack", "blog")
+	run := func(allowed bool, args string) string {
+		s.T.Helper()
+		out, err := deployer.Command(s.T.Context(), "env",
+			strings.Fields("RESTIC_PASSWORD="+password+" "+s.Exe+" snapshot "+args)...).CombinedOutput()
+		s.T.Logf("%s as a deployer:\n%s", args, out)
+		s.Must(shellswarm.Check((err == nil) == allowed, fmt.Sprint("unexpected result: ", err)))
+		return string(out)
+	}
+	listed := run(true, "ls")
+	s.want(listed, ids["blog"][0])
+	s.wantNo(listed+run(true, "create")+run(false, "restore -y "+ids["shop"][0]), "shop")
+	for _, args := range []string{"create shop", "restore -y shop", "restore -y --as other blog", "setup --off"} {
+		run(false, args)
+	}
+	s.want(run(false, "ls --from "+s.Dir), "admin")
+
+	s.write("blog", "later", "named")
+	s.want(run(false, "restore -y "+ids["blog"][0]), "NET_ADMIN")
+	s.want(s.Run(tiny("blog", "cat /named/row")), "named-later")
+	run(true, "restore -y blog")
+	s.want(s.Run(tiny("blog", "cat /named/row")), "named-saved")
+}
+
+func needsOnlyResticAndTar(s *swarm) {
+	file := strings.TrimSpace(s.Run(`$RESTIC snapshots | grep -o '/shop-.*\.tar' | tail -1`))
+	rows := s.Run("mkdir read && $RESTIC dump --path " + file + " latest " + file + " | tar x -C read && grep -r . read")
+	s.want(rows, "named-saved", "anonymous-saved", "path-saved")
+	s.wantNo(rows, "cache-")
+}
+
+func hidesCredentials(s *swarm) {
+	const credentials = password + "|" + s3Secret + "|OPENSSH PRIVATE KEY"
+	var overview any
+	s.Must(labtest.Get(s.Host("n2"), snapshot.Path, &overview))
+	answers := s.Run("$SKEP doctor --json; $SKEP snapshot setup; docker info; docker secret ls")
+	s.wantNo(fmt.Sprint(s.shown, overview, answers, s.received()), credentials)
+	s.Run("! docker secret inspect " + snapshot.SettingsName)
+	for _, m := range s.Lab.Machines() {
+		s.wantNo(s.In(m.Name, fmt.Sprintf("grep -rlsE '%s' %s %[2]s.log || true", credentials, m.Name)), ".")
+	}
+}
