@@ -109,6 +109,8 @@ func (m *messages) explain(err error) error {
 		return errors.New("the password of the repository is wrong")
 	case strings.Contains(m.text, "Host key verification failed"):
 		return errors.New("the SSH key of the server has changed; if that is right, set the repository up again")
+	case strings.Contains(m.text, `Write: sftp: "Failure"`): // OpenSSH has no status for a full disk
+		return errors.New("the SFTP server cannot write to the repository; check whether its disk or its quota is full")
 	case hasExited && m.text != "":
 		return errors.New("restic: " + oneLine(m.text))
 	}
