@@ -111,7 +111,7 @@ func TestSavedState_opensWithSkepRestore(t *testing.T) {
 	s.Crash("n1", "n2", "n3")
 	s.Run("rm -r n1 && $RESTIC dump --path /swarm.tar latest swarm.tar | tar x")
 	s.Must(s.Lab.Start(t.Context(), "n1"))
-	s.In("n1", "$SKEP restore --state-dir n1 --key-file swarm.key swarm.backup --advertise-addr "+s.Lab.Machines()[0].Addr.String())
+	s.In("n1", "$SKEP restore --state-dir $PWD/n1 --key-file swarm.key swarm.backup --advertise-addr 10.99.0.11")
 	s.Start("n1", s.Exe)
 	s.want(s.Until("docker service ls"), "shop_web", "blog_web")
 	s.want(s.snapshot("n1", "ls"), "shop", "blog")
