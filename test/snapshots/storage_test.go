@@ -66,8 +66,10 @@ func s3(t *testing.T, restic string) storage {
 	weed, dir := conda(t, "weed"), t.TempDir()
 	serve := func(s *swarm) {
 		s.Must(os.WriteFile(dir+"/s3.json", []byte(s3Config), 0o600))
+		// Its parts talk through sockets with fixed names in /tmp, so two servers with one /tmp would mix their data.
+		isolated := "exec 3<" + weed + " && mount --bind " + dir + ` /tmp && cd /tmp && exec /proc/self/fd/3 "$@"`
 		// The server stores its own address, so that is the same in each lab.
-		s.server = s.Process(lab.Hub, "env", "-C", dir, weed, "-logtostderr", "server", "-dir=.", "-ip=127.0.0.1",
+		s.server = s.Process(lab.Hub, "unshare", "--mount", "sh", "-c", isolated, "weed", "-logtostderr", "server", "-dir=.", "-ip=127.0.0.1",
 			"-master.telemetry=false", "-master.volumeSizeLimitMB=100", "-volume.max=30", "-volume.preStopSeconds=0",
 			"-s3", "-s3.config=s3.json", "-s3.ip.bind="+s.hub, "-s3.port.iceberg=0")
 		s.awaitPort(8333)
