@@ -24,14 +24,15 @@ export VERSION
 GOFLAGS="$(go env GOFLAGS) -trimpath"
 export GOFLAGS CGO_ENABLED=0
 
-# build SYSTEM ARCH writes the program into $built, and its archive into $out.
+# build SYSTEM ARCH writes the program and the licences of its parts into $built, and its archive into $out.
 build() {
 	echo "skep: building for $1/$2"
 	GOOS=$1 GOARCH=$2 go build -buildvcs=true -ldflags="-s -w" -o "$built/" ./cmd/skep
+	GOOS=$1 GOARCH=$2 packaging/licenses.sh >"$built/THIRD-PARTY-LICENSES"
 	archive=$out/skep_${VERSION}_$1_$2
 	case $1 in
-	windows) zip -qjX "$archive.zip" "$built/skep.exe" LICENSE ;;
-	*) tar -czf "$archive.tar.gz" --owner=0 --group=0 LICENSE -C "$built" skep ;;
+	windows) zip -qjX "$archive.zip" "$built/skep.exe" LICENSE "$built/THIRD-PARTY-LICENSES" ;;
+	*) tar -czf "$archive.tar.gz" --owner=0 --group=0 LICENSE -C "$built" skep THIRD-PARTY-LICENSES ;;
 	esac
 }
 
@@ -46,7 +47,8 @@ for ARCH in ${ARCHS:-amd64 arm64}; do
 	for format in deb rpm; do
 		go tool -modfile=packaging/go.mod nfpm package --config packaging/nfpm.yaml --packager $format --target "$out"
 	done
-	go -C packaging run ./image -arch "$ARCH" -tag "skep:$(echo "$VERSION" | tr '~' -)" -o "$out/skep-image-$ARCH.tar" "$built/skep"
+	go -C packaging run ./image -arch "$ARCH" -tag "skep:$(echo "$VERSION" | tr '~' -)" -o "$out/skep-image-$ARCH.tar" \
+		"$built/skep" "$PWD/LICENSE" "$built/THIRD-PARTY-LICENSES"
 done
 for target; do
 	build "${target%/*}" "${target#*/}"

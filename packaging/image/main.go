@@ -1,5 +1,5 @@
-// Command image packs a program for Linux into a container image that has nothing else, as a
-// file for docker load.
+// Command image packs a program for Linux and its licences into a container image, as a file for
+// docker load: image [flags] PROGRAM [LICENCE...]
 package main
 
 import (
@@ -28,18 +28,22 @@ func main() {
 	tag := flag.String("tag", "", "`name` of the image")
 	out := flag.String("o", "", "`file` to write")
 	flag.Parse()
-	if err := build(flag.Arg(0), *arch, *tag, *out); err != nil {
+	if flag.NArg() == 0 {
+		flag.Usage()
+		os.Exit(2)
+	}
+	if err := build(flag.Arg(0), flag.Args()[1:], *arch, *tag, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
 		os.Exit(1)
 	}
 }
 
-func build(program, arch, tag, out string) error {
+func build(program string, licences []string, arch, tag, out string) error {
 	ref, err := name.NewTag(tag)
 	if err != nil {
 		return err
 	}
-	files, err := layer(program)
+	files, err := layer(program, licences)
 	if err != nil {
 		return err
 	}
@@ -69,7 +73,7 @@ func build(program, arch, tag, out string) error {
 
 // layer returns a tar archive of the image's files. It has no times, so that the same program
 // makes the same image.
-func layer(program string) ([]byte, error) {
+func layer(program string, licences []string) ([]byte, error) {
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
 	for _, dir := range []string{"tmp", "var/tmp"} {
@@ -90,6 +94,11 @@ func layer(program string) ([]byte, error) {
 	}
 	if err := add(program, "usr/bin/"+path.Base(program), 0o755); err != nil {
 		return nil, err
+	}
+	for _, licence := range licences {
+		if err := add(licence, path.Join("usr/share/doc", path.Base(program), path.Base(licence)), 0o644); err != nil {
+			return nil, err
+		}
 	}
 	if err := add(authorities, authorities[1:], 0o644); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
