@@ -5,6 +5,8 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 4 * * 1" # vulnerabilities are also found in code that has not changed
 
 permissions:
   contents: read
@@ -15,6 +17,7 @@ concurrency:
 
 jobs:
   test:
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
@@ -52,6 +55,18 @@ jobs:
           post-cleanup: none
       - run: make ci
 
+  vulnerabilities:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod # releases contain the standard library of this version
+      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./cmd/skep
+
   build-release:
     if: github.ref_type == 'tag'
     runs-on: ubuntu-24.04
@@ -74,7 +89,7 @@ jobs:
 
   # Only this job may write to the repository, and it runs none of the repository's code.
   publish-release:
-    needs: [test, build-release]
+    needs: [test, vulnerabilities, build-release]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
