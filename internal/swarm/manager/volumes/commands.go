@@ -40,7 +40,7 @@ func Use(tx *store.Tx, volume, nodeID string, found localvolume.Facts, now time.
 	isHome := r.State == localvolume.Placed && r.Node.ID == nodeID && r.Move == nil
 	if isHome && (!found.Exists || r.Matches(found)) {
 		r.Unverified, r.Silent, r.Writer = false, nil, ""
-		return Put(tx, r)
+		return cmp.Or(Put(tx, r), outdateStandbys(tx, volume, now))
 	}
 	if err := CheckIdle(tx.View, r, nodeID); err != nil {
 		return err

@@ -99,6 +99,9 @@ func CheckAutomatic(v *store.View, l *localvolume.Lease) (*localvolume.Standby, 
 	if s.ID != l.Standby || !slices.Equal(s.Volumes(), l.Volumes) {
 		return nil, unmet("%s cannot take all the data; check the constraints of its services", l.Witness)
 	}
+	if !s.Replaced.IsZero() {
+		return nil, unmet("the copy is from before the last restore or import")
+	}
 	for _, p := range Protections(v) {
 		if !slices.ContainsFunc(l.Volumes, p.Has) {
 			continue

@@ -255,7 +255,8 @@ func StandbyStatus(v *store.View, now time.Time) map[string]*volumestatus.Standb
 			status.Problem, status.Stale = cmp.Or(problem, p.warning), cannotBegin || p.isOverdue(cmp.Or(status.Time, created), now)
 			l := LeaseOf(v, r.Name)
 			isHeld := l != nil && l.State == localvolume.Held && tasks.NodeKeepsTasks(v.Nodes.Get(l.Witness.ID))
-			status.FailsOver = isHeld && !status.Stale
+			s := StandbyOf(v, r.Name)
+			status.FailsOver = isHeld && !status.Stale && s != nil && s.Replaced.IsZero()
 			all[r.Name] = status
 		}
 	}

@@ -1,7 +1,9 @@
 package volumes
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -56,6 +58,17 @@ func retokenStandbys(tx *store.Tx, r *localvolume.Record, token string) error {
 		}
 	}
 	return nil
+}
+
+// outdateStandbys tells the standbys of a volume that a user may have replaced its data at the home.
+func outdateStandbys(tx *store.Tx, volume string, now time.Time) (err error) {
+	for _, s := range Standbys(tx.View) {
+		if _, isCopied := s.Tokens[volume]; isCopied {
+			s.Replaced = now
+			err = cmp.Or(err, PutStandby(tx, s))
+		}
+	}
+	return err
 }
 
 // Abandoned returns the tokens in a standby of the data that a user has given up, or replaced by another copy.

@@ -160,6 +160,9 @@ func (a *advice) offerFailovers() {
 		if s.Unconfirmed {
 			text += " (only if that new node has the disk of the former one)"
 		}
+		if !stored.Replaced.IsZero() {
+			text += " (this undoes the last restore or import)"
+		}
 		if stored.ImageError != "" { // a user may have mended that since, and only the failover asks the node again
 			text += " (first mend what its last round has found: " + stored.ImageError + ")"
 		}

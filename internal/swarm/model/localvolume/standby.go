@@ -29,6 +29,9 @@ type Standby struct {
 	// Inherited is the value of Time when Node took the place of a former node with its hostname. Until a round changes
 	// Time, nothing shows that Node has the files.
 	Inherited time.Time `json:"inherited,omitzero"`
+	// Replaced is the time at which a restore or an import has replaced data at the home, which keeps its token. Only a
+	// round that began afterwards clears it. Until then the copy has the former data, and a failover would undo the restore.
+	Replaced time.Time `json:"replaced,omitzero"`
 	// Error says why the round after that one has failed. Unfit is the time of that failure if it is due to Node.
 	Error string    `json:"error,omitempty"`
 	Unfit time.Time `json:"unfit,omitzero"`

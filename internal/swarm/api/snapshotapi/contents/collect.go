@@ -184,7 +184,7 @@ func SparingStandby(v *store.View, stack string, home *catalog.Home, now time.Ti
 	}
 	isLacking := func(name string) bool { return s.Tokens[name] == "" }
 	isNewer := func(service *swarmv1.Service) bool { return service.GetMeta().GetUpdatedAt().AsTime().After(s.Time) }
-	if slices.ContainsFunc(home.Volumes, isLacking) || slices.ContainsFunc(Services(v, stack), isNewer) {
+	if !s.Replaced.IsZero() || slices.ContainsFunc(home.Volumes, isLacking) || slices.ContainsFunc(Services(v, stack), isNewer) {
 		return nil
 	}
 	return s

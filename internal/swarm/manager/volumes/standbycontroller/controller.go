@@ -130,6 +130,9 @@ func (c Controller) renew(ctx context.Context, s step) error {
 		}
 		if failure == nil {
 			stored.Tokens, stored.Time, stored.Interval = round.Tokens, round.Time, round.Interval
+			if stored.Replaced.Equal(round.Replaced) { // or else the data was replaced during this round
+				stored.Replaced = time.Time{}
+			}
 			// A home that returns cuts an automatic failover short, and the files of that attempt must not block the next.
 			stored.LastRound, stored.Installing = cost, stored.Installing && s.protection.FailsOver()
 		}

@@ -94,8 +94,9 @@ func (s step) images() string {
 // needsRound reports whether the data should be copied. A round is followed by a rest of at least its own length. A time
 // in the future is from a leader with a wrong clock.
 func (s step) needsRound(now time.Time) bool {
-	return s.standby.Error != "" || now.Sub(s.standby.Time).Abs() >= max(s.protection.Interval, 2*s.standby.LastRound.Took) ||
-		!maps.Equal(s.standby.Tokens, s.protection.Tokens())
+	hasOtherData := !s.standby.Replaced.IsZero() || !maps.Equal(s.standby.Tokens, s.protection.Tokens())
+	isOld := now.Sub(s.standby.Time).Abs() >= max(s.protection.Interval, 2*s.standby.LastRound.Took)
+	return s.standby.Error != "" || hasOtherData || isOld
 }
 
 // indexIn returns the position of this step in a later plan, or -1.

@@ -150,3 +150,33 @@ func TestPlannedStop_thatCannotMoveTheDataCausesNoFailover(t *testing.T) {
 		s.wantWaiting("db", "n1 was shut down with its data")
 	})
 }
+
+// restoreData replaces the data on n1, as a restore or an import does.
+func (s *swarm) restoreData() {
+	s.fill("n1", "data", "restored")
+	s.use("data", "n1")
+}
+
+func TestAutomaticFailover_doesNotUndoARestore(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.leasedDatabase()
+		s.restoreData()
+		if volumes.StandbyStatus(s.store.View(), time.Now())["data"].FailsOver {
+			s.Error("the copy of the replaced data is shown as ready for a failover")
+		}
+		s.setUp("n1", false)
+		s.wantHome(2*time.Minute, "n1")
+		s.wantWaiting("db", "does not fail over by itself: the copy is from before", "this undoes the last restore or import")
+	})
+}
+
+func TestAutomaticFailover_isReadyAgainJustAfterARestore(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.leasedDatabase()
+		s.restoreData()
+		s.wantStandbys(10*time.Second, "n2 restored")
+		s.setUp("n1", false)
+		s.wantHome(2*time.Minute, "n2")
+		s.wantContent("n2", "data", "restored")
+	})
+}
