@@ -103,14 +103,26 @@ func TestExamine_repeatsOnlyARestoreThatAsksFirst(t *testing.T) {
 }
 
 func TestExamine_offersTheSnapshotOfLostData(t *testing.T) {
-	for stack, isOffered := range map[string]bool{"shop": true, "other": false} {
+	for _, c := range []struct {
+		stack   string
+		volumes []string
+		way     string
+	}{
+		{"shop", []string{"v0", "v1"}, "snapshot of 2000-01-01 00:00 UTC: skep snapshot restore shop;"},
+		{"shop", []string{"v0"}, "UTC (which lacks v1): skep snapshot restore shop;"},
+		{"shop", []string{"healthy"}, ""},
+		{"other", []string{"v0", "v1"}, ""},
+	} {
 		inSwarm(t, 5, 3, func(s *swarm) {
-			withShop(0, "id9")(s)
-			s.setUpSnapshots(snapshot.Record{Stacks: statuses{stack: {Time: time.Now()}}})
+			withShop(0, "id9", "id9")(s)
+			s.setUpSnapshots(snapshot.Record{Stacks: statuses{c.stack: {Time: time.Now(), Volumes: c.volumes}}})
 			r := s.examine()
-			const way = "snapshot of 2000-01-01 00:00 UTC: skep snapshot restore shop;"
-			if strings.Contains(r.Findings[0].Remedy, way) != isOffered || r.Snapshots["shop"].Time.IsZero() == isOffered {
-				t.Errorf("with a snapshot of %s: got %+v", stack, r)
+			remedy := r.Findings[0].Remedy
+			if !strings.Contains(remedy, c.way) || strings.Contains(remedy, "snapshot restore") != (c.way != "") {
+				t.Errorf("with %v in a snapshot of %s: got %s", c.volumes, c.stack, remedy)
+			}
+			if r.Snapshots[c.stack].Time.IsZero() != (c.stack == "other") {
+				t.Errorf("with a snapshot of %s: got %+v", c.stack, r.Snapshots)
 			}
 		})
 	}

@@ -27,7 +27,7 @@ import (
 	"github.com/skep/skep/internal/swarm/node/backup"
 )
 
-// saveStack saves a stack, and sets the ID and the time of the result.
+// saveStack saves a stack, and sets the ID, the time and the volumes of the result.
 func (j *job) saveStack(ctx context.Context, stack string, result *snapshot.Status) error {
 	view, err := j.view(ctx)
 	if err != nil {
@@ -48,6 +48,7 @@ func (j *job) saveStack(ctx context.Context, stack string, result *snapshot.Stat
 			return err
 		}
 		m.Size += home.Size
+		result.Volumes = append(result.Volumes, home.Volumes...)
 	}
 	if err := j.saveImages(ctx, m); err != nil {
 		return err

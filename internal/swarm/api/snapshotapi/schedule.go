@@ -152,7 +152,7 @@ func (j *job) steps(w work) (all []step) {
 // after returns a status after an attempt. It keeps the newest success.
 func after(old, result snapshot.Status) snapshot.Status {
 	if result.Error != "" || old.Time.After(result.Time) && old.Time.Before(time.Now()) {
-		result.Time, result.ID = old.Time, old.ID
+		result.Time, result.ID, result.Volumes = old.Time, old.ID, old.Volumes
 	}
 	result.Tried = time.Now().UTC()
 	return result

@@ -113,7 +113,6 @@ func plain(err error) error {
 	return err
 }
 
-
 func (s *Server) overview(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
 	view, err := s.view(r.Context())
 	if err != nil {

@@ -184,14 +184,20 @@ func recordsExcept(records []*localvolume.Record, names []string) []*localvolume
 	return slices.DeleteFunc(slices.Clone(records), func(r *localvolume.Record) bool { return slices.Contains(names, r.Name) })
 }
 
-// offerSnapshot offers the stack's last snapshot. A restore stops the services itself. The text has a time and no age,
-// because tasks store it.
+// offerSnapshot offers the stack's last snapshot, if that has some of the lost data. A restore stops the services itself.
+// The text has a time and no age, because tasks store it.
 func (a *advice) offerSnapshot() {
 	stack := a.records[0].Stack
-	if last := SnapshotOverview(a.view).Stacks[stack].Time; !last.IsZero() {
-		text := "return the whole stack to its snapshot of " + last.UTC().Format("2006-01-02 15:04 UTC")
-		a.ways = append(a.ways, volumestatus.Way{Kind: volumestatus.Restore, Text: text, Command: "skep snapshot restore " + stack})
+	last := SnapshotOverview(a.view).Stacks[stack]
+	lacking := NamesOf(recordsExcept(a.records, last.Volumes))
+	if len(lacking) == len(a.records) {
+		return
 	}
+	text := "return the whole stack to its snapshot of " + last.Time.UTC().Format("2006-01-02 15:04 UTC")
+	if len(lacking) > 0 {
+		text += " (which lacks " + words.List(lacking) + ")"
+	}
+	a.ways = append(a.ways, volumestatus.Way{Kind: volumestatus.Restore, Text: text, Command: "skep snapshot restore " + stack})
 }
 
 // SnapshotOverview returns what the store has about snapshots.

@@ -96,6 +96,8 @@ type Status struct {
 	// Time is that of the last success, or zero. For a stack, it is the Time of the snapshot ID.
 	Time time.Time `json:",omitzero"`
 	ID   string    `json:",omitempty"`
+	// Volumes has the volumes and paths in that snapshot.
+	Volumes []string `json:",omitempty"`
 	// Tried is the end of the last attempt, and Error says why that has failed.
 	Tried time.Time `json:",omitzero"`
 	Error string    `json:",omitempty"`
