@@ -171,14 +171,32 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 		targets[cmp.Or(f.request.As, s.Stack)] = s.ID
 	}
 	f.config.API, f.config.Progress = api, cmd.OutOrStdout()
-	return deploy.Restore(cmd.Context(), f.config, targets, func(ctx context.Context) error {
+	isRestored := false
+	err = deploy.Restore(cmd.Context(), f.config, targets, func(ctx context.Context) error {
 		_, err := api.PostSnapshots(ctx, snapshot.RestorePath, f.request, out.ShowEvent)
-		if err == nil && f.request.As != "" {
-			out.Printf("Look at the rehearsal with skep forward --stack %s SERVICE PORT, or skep run --stack %[1]s SERVICE COMMAND.", f.request.As)
-			out.Printf("Remove it with docker stack rm %s. Its data stays until you remove that too; see skep volume ls.", f.request.As)
-		}
+		isRestored = err == nil
 		return err
 	})
+	if isRestored {
+		f.printNextSteps(cmd.Context(), api, out)
+	}
+	return err
+}
+
+// printNextSteps says what is left for the user to do after a restore, whether or not its services have become ready.
+func (f *snapshotRestoreFlags) printNextSteps(ctx context.Context, api *skepclient.Client, out *volumetext.Progress) {
+	if as := f.request.As; as != "" {
+		out.Printf("Look at the rehearsal with skep forward --stack %s SERVICE PORT, or skep run --stack %[1]s SERVICE COMMAND.", as)
+		out.Printf("Remove it with docker stack rm %s. Its data stays, as skep volume ls shows: remove volumes with docker volume rm, "+
+			"and directories on their node.", as)
+		return
+	}
+	if f.request.From == nil {
+		return
+	}
+	if now, err := api.Snapshots(ctx); err == nil && now.Schedule == "" { // after an error, skep doctor gives the same advice
+		out.Printf("This swarm saves no snapshots yet. Run skep snapshot setup %s, with the same credentials.", f.request.From)
+	}
 }
 
 const fromUsage = "read this `REPOSITORY` instead of the swarm's, with credentials as for setup"

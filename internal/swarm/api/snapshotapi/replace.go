@@ -32,7 +32,7 @@ func (r *restoration) replace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, replaceTimeout)
 	defer cancel()
 	if len(r.Present) > 0 {
-		r.say("Stopping %s.", words.Count(len(r.Present), "service"))
+		r.say("Stopping %s. From here on, the restore goes on even if this command is interrupted.", words.Count(len(r.Present), "service"))
 	}
 	if err := r.each(ctx, r.Removed, removeService); err != nil {
 		return err

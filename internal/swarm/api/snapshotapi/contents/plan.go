@@ -86,7 +86,10 @@ func (p *Plan) say(format string, args ...any) {
 }
 
 func (p *Plan) refuse(format string, args ...any) {
-	p.problems = append(p.problems, fmt.Errorf(format, args...))
+	problem := fmt.Errorf(format, args...)
+	if !slices.ContainsFunc(p.problems, func(known error) bool { return known.Error() == problem.Error() }) {
+		p.problems = append(p.problems, problem)
+	}
 }
 
 // addObjects adds the networks, secrets and configs that the swarm lacks.
