@@ -160,6 +160,7 @@ func TestSparingStandby_isFreshWholeAndOfThisRelease(t *testing.T) {
 	for name, edit := range map[string]func(*localvolume.Standby){
 		"good":               func(*localvolume.Standby) {},
 		"before the release": func(s *localvolume.Standby) { s.Time = s.Time.Add(-2 * time.Minute) },
+		"before a restore":   func(s *localvolume.Standby) { s.Replaced = s.Time },
 		"incomplete":         func(s *localvolume.Standby) { delete(s.Tokens, "shop_tmp") },
 		"of other data":      func(s *localvolume.Standby) { s.Tokens["shop_tmp"] = "other" },
 		"no gain":            func(s *localvolume.Standby) { s.LastRound.NoSnapshot = "" },
@@ -197,6 +198,20 @@ func TestRestore_inPlace_keepsTheHome_theProtection_andThePresentSecret(t *testi
 	equal(t, db.GetAnnotations().GetLabels()["skep.standby"], "1m")
 	equal(t, db.GetTask().GetContainer().GetSecrets()[0].GetSecretName(), "shop_key-0badcafe")
 	equal(t, string(p.Secrets[0].GetSpec().GetData()), "older")
+}
+
+func TestRestore_namesUnsavedDataOnANodeThatIsDown(t *testing.T) {
+	s := shop(t)
+	s.powerOff("n2")
+	s.plan(saved(t, "node.hostname==n2", "node.role==worker"), "", "shop_rows on n1", "skep volume give-up shop_tmp")
+}
+
+func TestRestore_doesNotSeparateAServiceFromItsUnsavedData(t *testing.T) {
+	v, m := shop(t).View(), saved(t, "node.hostname==n2", "node.role==worker")
+	_, err := contents.Restore(v, []*catalog.Manifest{m}, "", v.Nodes.Get("n1"))
+	if err == nil || !strings.Contains(err.Error(), "restore with --node n2, or move it first with skep volume move shop_tmp n1") {
+		t.Fatal(err)
+	}
 }
 
 func TestRestore_aRehearsalSharesNothingWithProduction(t *testing.T) {

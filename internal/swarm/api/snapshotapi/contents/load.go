@@ -95,6 +95,30 @@ func (p *Plan) checkIdle(r *localvolume.Record) {
 	}
 }
 
+// checkUnsavedData looks at the data of a service that no load replaces. That data stays at its home, and the service
+// cannot start if that home is down, or if the restored data goes to another node.
+func (p *Plan) checkUnsavedData(s *swarmv1.Service) {
+	var restored *Load
+	mounts := slices.DeleteFunc(slices.Clone(p.mounts[s]), func(m localvolume.Mount) bool { return !m.NeedsHome || m.PerSlot })
+	for _, m := range mounts {
+		restored = cmp.Or(restored, p.loadOf(m.Name))
+	}
+	for _, m := range mounts {
+		r := volumes.Get(p.view, m.Name)
+		hasHome := r != nil && r.State == localvolume.Placed && !r.PerNode && r.SeparateCopy(nameOf(s)) == nil
+		if !hasHome || p.loadOf(m.Name) != nil {
+			continue
+		}
+		if tasks.NodeDown(p.view.Nodes.Get(r.Node.ID)) {
+			p.say("service %s will wait for %s on %s, which is down; to start without that data, run skep volume give-up %[2]s",
+				nameOf(s), m.Name, r.Node)
+		} else if restored != nil && restored.Node.ID != r.Node.ID {
+			p.refuse("%s also needs %s, which is not in the snapshot and stays on %s; restore with --node %[3]s, or move it "+
+				"first with skep volume move %[2]s %[4]s", nameOf(s), m.Name, r.Node, restored.Node)
+		}
+	}
+}
+
 // chooseNode returns a node that can take a load, or nil. It prefers a present home of the data, then the machine that it
 // was saved on, and then the node with the least data.
 func (p *Plan) chooseNode(l *Load, wanted *swarmv1.Node, constraints, homes []string) (best *swarmv1.Node) {

@@ -77,6 +77,7 @@ func Restore(v *store.View, manifests []*catalog.Manifest, as string, node *swar
 	}
 	for _, s := range p.Services { // an anonymous volume that is not restored stays as it is, or starts empty
 		s.AnonymousVolumes = slices.DeleteFunc(s.AnonymousVolumes, func(v *swarmv1.AnonymousVolume) bool { return p.loadOf(v.GetName()) == nil })
+		p.checkUnsavedData(s)
 	}
 	return p, errors.Join(p.problems...)
 }
