@@ -115,7 +115,7 @@ func (j *job) open(ctx context.Context, from *restic.Repository) error {
 	j.catalog.Warn = func(text string) { j.say("%s", text) }
 	j.Engines.Ready(ctx)
 	if err := j.catalog.Load(ctx); err != nil {
-		return fmt.Errorf("cannot open the repository: %w", err)
+		return fmt.Errorf("cannot open the repository %s: %w", from, err)
 	}
 	return nil
 }

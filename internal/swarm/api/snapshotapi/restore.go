@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
@@ -93,6 +94,9 @@ func (j *job) choose(ctx context.Context, r snapshot.RestoreRequest) (all []*cat
 		if slices.ContainsFunc(all, func(m *catalog.Manifest) bool { return m.Stack == e.Stack }) {
 			return nil, dockerapi.Invalid("the stack %s is named twice; the ID of a snapshot is enough", e.Stack)
 		}
+		if ref == e.Stack {
+			j.nameFormerSwarm(e)
+		}
 		m, err := j.catalog.Manifest(ctx, e)
 		if err := cmp.Or(checkStacks(ctx, cmp.Or(r.As, e.Stack)), err); err != nil {
 			return nil, err
@@ -100,6 +104,18 @@ func (j *job) choose(ctx context.Context, r snapshot.RestoreRequest) (all []*cat
 		all, j.result.Snapshots = append(all, m), append(j.result.Snapshots, e.Summary)
 	}
 	return all, nil
+}
+
+// nameFormerSwarm adds the last snapshot of another swarm to the plan, if it is of the same stack as the chosen one. After
+// the loss of all machines, the newest snapshot may be of a stack that was deployed anew, and is empty.
+func (j *job) nameFormerSwarm(chosen *catalog.Entry) {
+	for _, e := range slices.Backward(j.catalog.Entries) {
+		if e.Stack == chosen.Stack && e.Swarm != chosen.Swarm {
+			j.result.Plan = append(j.result.Plan, fmt.Sprintf("Another swarm has saved the stack %s too, last as %s at %s UTC. "+
+				"To restore that one, give its ID.", e.Stack, e.ID, e.Time.UTC().Format(time.DateTime)))
+			return
+		}
+	}
 }
 
 // lastStacks returns the saved stacks that existed at the time of the newest snapshot. The plan names the others.
@@ -121,7 +137,8 @@ func (j *job) lastStacks(ctx context.Context) (stacks []string, _ error) {
 	}
 	for _, e := range entries {
 		if !slices.Contains(stacks, e.Stack) && j.catalog.Find(e.Stack) == e {
-			j.result.Plan = append(j.result.Plan, "The stack "+e.Stack+" was no longer being saved, and is restored only by its name.")
+			j.result.Plan = append(j.result.Plan, "Warning: the stack "+e.Stack+" is left out, because the swarm did not have it, or "+
+				"did not save it, at the time of the newest snapshot. To restore it, give its name.")
 		}
 	}
 	return stacks, nil

@@ -89,7 +89,9 @@ func (j *job) export(ctx context.Context, view *store.View, m *catalog.Manifest,
 		return out
 	}
 	var err error
-	if standby := contents.SparingStandby(view, m.Stack, home, time.Now()); standby != nil && j.isScheduled {
+	standby, previous := contents.SparingStandby(view, m.Stack, home, time.Now()), j.catalog.Find(m.Stack)
+	hasNews := standby != nil && (previous == nil || standby.Time.After(previous.Time))
+	if hasNews && j.isScheduled {
 		source = standby.Node
 		err = j.Engines.OnNode(ctx, source.ID, func(ctx context.Context, n volumecopy.Node) error {
 			return n.ExportStandby(ctx, standby, tokens, nil, begin)
