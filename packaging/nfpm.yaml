@@ -38,6 +38,8 @@ contents:
   - {src: packaging/prometheus/alerts.yaml, dst: /usr/share/skep/prometheus/alerts.yaml}
   - {src: docs, dst: /usr/share/doc/skep, type: tree}
   - {src: LICENSE, dst: /usr/share/doc/skep/copyright}
+  - {src: "${BUILT}/THIRD-PARTY-LICENSES", dst: /usr/share/doc/skep/THIRD-PARTY-LICENSES, expand: true}
+  - {src: CHANGELOG.md, dst: /usr/share/doc/skep/CHANGELOG.md}
 
 scripts:
   preinstall: packaging/scripts/preinstall.sh
