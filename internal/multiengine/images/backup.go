@@ -110,6 +110,6 @@ func (im *Images) loadWritten(ctx context.Context, to *engine.Engine, write func
 	}()
 	id, err := loadSaved(ctx, to, func() (io.ReadCloser, error) { return io.NopCloser(r), nil })
 	failed <- err
-	r.Close()
+	_ = r.Close() // always nil
 	return id, cmp.Or(<-failed, <-failed)
 }
