@@ -39,7 +39,7 @@ contents:
   - {src: docs, dst: /usr/share/doc/skep, type: tree}
   - {src: LICENSE, dst: /usr/share/doc/skep/copyright}
   - {src: "${BUILT}/THIRD-PARTY-LICENSES", dst: /usr/share/doc/skep/THIRD-PARTY-LICENSES, expand: true}
-  - {src: CHANGELOG.md, dst: /usr/share/doc/skep/CHANGELOG.md}
+  - {src: CHANGELOG.md, dst: /usr/share/doc/skep/changelog}
 
 scripts:
   preinstall: packaging/scripts/preinstall.sh
