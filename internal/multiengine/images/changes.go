@@ -197,6 +197,9 @@ func (im *Images) Sync(ctx context.Context) {
 
 // follow updates the record of a name by what trusted engines have done. It reads the record first, then the engines,
 // and writes only if the record is still the same. So an old list never replaces a newer record.
+//
+// The meaning and nameRecord.Seen must come from the same lists. Otherwise a build that finishes in between would count
+// as seen, and the name would keep its old image. So follow decides again if a list has changed the name meanwhile.
 func (im *Images) follow(ctx context.Context, name string, take func(name string) []nameChange) error {
 	ref, changes := parseImageRef(name), take(name)
 	if len(changes) > 0 && !slices.ContainsFunc(changes, func(c nameChange) bool { return im.recordsFor(c.engine) }) {
@@ -208,6 +211,7 @@ func (im *Images) follow(ctx context.Context, name string, take func(name string
 			return nil
 		}
 		fresh := im.reread(ctx, im.cluster.TrustedEngines())
+		before := idsUnder(fresh, ref.familiar)
 		changes = append(changes, take(name)...)
 		m := im.nextMeaning(ref, old, changes)
 		if m == nil {
@@ -217,10 +221,21 @@ func (im *Images) follow(ctx context.Context, name string, take func(name string
 			m.record.Pulled = false
 		}
 		rec := im.withEngines(m.record, old, enginesOf(holdersBy(im.cluster.Engines(), m.underName)), fresh)
+		if !slices.Equal(before, idsUnder(fresh, ref.familiar)) {
+			continue
+		}
 		if err := im.writeRecord(ctx, rec, &old); !errors.Is(err, errRecordChanged) {
 			return err
 		}
 	}
+}
+
+// idsUnder returns the ID that each engine has under a name.
+func idsUnder(engines []*engine.Engine, name string) (ids []string) {
+	for _, e := range engines {
+		ids = append(ids, idUnder(e.Images(), name))
+	}
+	return ids
 }
 
 // nextMeaning returns the meaning to record after some changes, or nil if the record stays as it is.

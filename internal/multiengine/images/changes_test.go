@@ -198,3 +198,28 @@ func TestMeaning_outlastsARestartWithoutASwarm(t *testing.T) {
 		})
 	}
 }
+
+// The manager adds n3 to the record of app, and waits for n1 to say where its image is from. Meanwhile, n2 builds app.
+func TestRun_losesNoBuildWhileItCompletesARecord(t *testing.T) {
+	const format = `{"Name":"app:latest","Images":[{"ID":%[1]q}],"Pulled":true,"Observed":true,"Seen":{"n1":%[1]q,"n2":""}}`
+	synctest.Test(t, func(t *testing.T) {
+		engines, swarm := []*enginetest.Engine{}, threeManagers()
+		for _, name := range []string{"n1", "n2", "n3"} {
+			engines = append(engines, enginetest.Start(t, enginetest.Config{Name: name, API: "1.53"}))
+		}
+		clustertest.UseContainerdStore(engines[0])
+		engines[0].AddImage(release(1))
+		c := swarm.Manage(t, multiengine.Config{}, engines...)
+		settle()
+		engines[0].Delay("GET", "/images/{id}/json", 2*time.Second)
+		key := fmt.Sprintf("%x", sha256.Sum256([]byte("app:latest")))
+		must(t, swarm.UpdateRecord(t.Context(), "image", key, func([]byte) ([]byte, error) {
+			return fmt.Appendf(nil, format, release(1).ID), nil
+		}))
+		engines[2].AddImage(release(1))
+		time.Sleep(time.Second)
+		engines[1].AddImage(release(2))
+		settle()
+		wantMeaning(t, c, release(2).ID)
+	})
+}
