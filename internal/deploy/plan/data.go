@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
@@ -90,6 +91,11 @@ func (p *planner) planData() {
 		p.listData(service)
 		p.warnOfLeftData(service)
 	}
+	for i, v := range p.Volumes {
+		p.Volumes[i].FailsOver = len(v.Services) > 0 && !slices.ContainsFunc(services, func(s *draft) bool {
+			return slices.Contains(v.Services, s.Spec.Name) && s.Spec.Labels[skeplabel.Failover] != skeplabel.FailoverAuto
+		})
+	}
 }
 
 // entry returns the plan's entry for some data, which it adds if necessary. The pointer is valid until the next call.
@@ -112,9 +118,10 @@ func (p *planner) entry(name string) *Volume {
 	return &p.Volumes[len(p.Volumes)-1]
 }
 
-// listVolume adds a volume of the files to the plan, if it keeps its data on a node.
+// listVolume adds a volume of the files to the plan, if it keeps its data on a node. A name with a template is no
+// volume's name: listData adds what it means for the first replica.
 func (p *planner) listVolume(v stack.Volume) {
-	if !v.Local {
+	if !v.Local || strings.Contains(v.Name, "{{") {
 		return
 	}
 	if !p.have.Skep && len(v.Services) > 1 && p.have.Nodes > 1 {

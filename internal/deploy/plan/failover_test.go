@@ -11,8 +11,8 @@ const (
 )
 
 func TestNew_saysWhatAFailoverLoses(t *testing.T) {
-	m := newMachines(t, nil).want(database, "!failover").apply("n1")
-	m.want(autoFailover+database, "usually up to 1m0s, at most 3m0s", "!WARNING").apply("n1")
+	m := newMachines(t, nil).want(database, "!failover", "without n1, shop_db waits").apply("n1")
+	m.want(autoFailover+database, "without n1, shop_db fails over", "usually up to 1m, at most 3m", "!WARNING").apply("n1")
 	if m.last.Services[0].Restart {
 		t.Error("the label restarts the service")
 	}

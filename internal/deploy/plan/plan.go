@@ -67,8 +67,9 @@ type Volume struct {
 	Planned string            `json:",omitempty"`
 	State   localvolume.State `json:",omitempty"`
 	Down    bool              `json:",omitempty"` // its node is down
-	// Services wait if the node fails.
-	Services []string `json:",omitempty"`
+	// Services wait if the node fails, or go on at the standby if FailsOver is set.
+	Services  []string `json:",omitempty"`
+	FailsOver bool     `json:",omitempty"`
 	// ChosenID is the ID of the node that the deploy makes the home before it changes services, or empty.
 	ChosenID string        `json:"-"`
 	Upload   *stack.Upload `json:"-"`

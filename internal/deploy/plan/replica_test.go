@@ -41,3 +41,8 @@ func TestNew_givesTheReplicasOfANewServiceLastingHostnames(t *testing.T) {
 func TestNew_addsNoHostnameToAnExistingService(t *testing.T) {
 	newMachines(t, nil).want(web("hostname: ''")).apply("n1").want(web(""), "keep service")
 }
+
+func TestNew_takesTheVolumeOfEachReplicaForNoNewVolume(t *testing.T) {
+	const file = "volumes: {db: {name: 'db-{{.Task.Slot}}'}}\nservices:\n  db: {image: a, scale: 3, volumes: ['db:/d']}\n"
+	newMachines(t, nil).want(file, "db-1 is new", "!}} is new", "!standby").apply("n1", "n2", "n3").want(file, "!is new")
+}

@@ -69,9 +69,12 @@ func (v Volume) Title() string {
 // String says what data the tasks of the stack will get, and which services depend on its node.
 func (v Volume) String() string {
 	const most = 5
-	names, verb := v.Services, "wait"
+	names, verb, verbOfOne := v.Services, "wait", "waits"
+	if v.FailsOver {
+		verb, verbOfOne = "fail over", "fails over"
+	}
 	if len(names) == 1 {
-		verb = "waits"
+		verb = verbOfOne
 	} else if len(names) > most {
 		names = append(slices.Clone(names[:most-1]), fmt.Sprintf("%d more", len(names)-most+1))
 	}

@@ -2,6 +2,7 @@ package words_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/skep/skep/internal/lib/words"
 )
@@ -12,6 +13,9 @@ func TestWords(t *testing.T) {
 		{words.Printable("a\x9bb"), "a\ufffdb"},
 		{words.Shorten("größer", 8), "größer"},
 		{words.Shorten("größer", 3), "gr…"},
+		{words.Duration(90 * time.Second), "1m30s"},
+		{words.Duration(10 * time.Minute), "10m"},
+		{words.Duration(2 * time.Hour), "2h"},
 		{words.List(nil), ""},
 		{words.List([]string{"a"}), "a"},
 		{words.List([]string{"a", "b", "c"}), "a, b and c"},

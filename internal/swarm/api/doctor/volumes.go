@@ -152,7 +152,8 @@ func (w *SwarmFacts) adviseCopies(v *store.View, users map[string][]*volumes.Use
 		if writer >= 0 && w.isUnsaved(users[r.Name][writer].Service) {
 			w.Unsaved = append(w.Unsaved, ownerOf(users[r.Name][writer].Service))
 		}
-		if writer >= 0 && r.State == localvolume.Placed && standbys[r.Name] == nil {
+		// Replicas with a volume each are taken to copy their data themselves.
+		if writer >= 0 && r.State == localvolume.Placed && standbys[r.Name] == nil && !users[r.Name][writer].Mount.PerSlot {
 			owner := ownerOf(users[r.Name][writer].Service)
 			uncopied[owner] = append(uncopied[owner], r.Name)
 		}

@@ -36,7 +36,7 @@ func (p *planner) countMachines() {
 	}
 }
 
-// reportCopies names the data that will have no standby.
+// reportCopies names the data that will have no standby. Replicas with a volume each are taken to copy it themselves.
 func (p *planner) reportCopies() {
 	asks := func(s *swarmv1.Service) bool { return skeplabel.StandbyOf(s.GetSpec().GetAnnotations()) > 0 }
 	nodes := slices.Collect(p.View.Nodes.All())
@@ -48,7 +48,7 @@ func (p *planner) reportCopies() {
 			p.warn("%s gets no standby until a second node meets the constraints of its services", d.name)
 		case !isAsked && volumes.StandbyOf(p.View, d.name) != nil && len(d.writers) > 0 && !slices.ContainsFunc(p.Planned, asks):
 			p.warn("the standby of %s is removed, since the files no longer ask for one", d.name)
-		case !isAsked && len(suitable) > 1 && slices.ContainsFunc(d.writers, waits):
+		case !isAsked && !d.isPerReplica && len(suitable) > 1 && slices.ContainsFunc(d.writers, waits):
 			unprotected = append(unprotected, d.name)
 		}
 	}
@@ -83,8 +83,8 @@ func (p *planner) reportFailover() {
 		}
 	}
 	if interval > 0 {
-		p.note("failover auto: if the home dies, services wait only a minute, but lose their last writes: usually up to %s, at most %s",
-			interval, 2*interval+time.Minute)
+		p.note("failover auto: if the home dies, services are back in about a minute without their last writes: usually up to %s, at most %s",
+			words.Duration(interval), words.Duration(2*interval+time.Minute))
 	}
 }
 
