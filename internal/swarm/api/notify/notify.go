@@ -154,6 +154,7 @@ func Message(view *store.View, text string) receiver.Message {
 	}
 	slices.Sort(managers)
 	headline, _, _ := strings.Cut(text, "\n")
+	headline, _, _ = strings.Cut(headline, ". ")
 	title := fmt.Sprintf("[swarm %.6s on %s] ", view.Cluster().GetId(), words.List(words.First(managers, 3)))
 	return receiver.Message{Title: title + words.Shorten(headline, 100), Text: text}
 }

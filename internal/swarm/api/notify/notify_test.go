@@ -153,3 +153,10 @@ func TestNotifier_reportsOnlyTheLackOfALeaderWithoutOne(t *testing.T) {
 		s.want("heartbeat", "")
 	})
 }
+
+func TestNotifier_takesTheFirstSentenceAsTitle(t *testing.T) {
+	withSwarm(t, func(s *swarm) {
+		s.run(s.manager(), 3, doctor.Report{IsLeader: true, Findings: []finding.Finding{{Cause: "Node n1.example.com is down. It had tasks."}}})
+		s.want("a", "2m0s Fault: Node n1.example.com is down")
+	})
+}
