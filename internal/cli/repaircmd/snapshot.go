@@ -73,8 +73,10 @@ Without REPOSITORY, the command changes only what its flags say, and prints the 
 		out.Printf("Keep the address, the credentials and the password away from these machines: a restore after their loss needs them.")
 		return createSnapshots(cmd, api, nil)
 	})
-	cmd.Flags().StringVar(&request.Schedule, "schedule", "", "`CRON` line that says when to save (at first "+snapshot.DefaultSchedule+", in UTC)")
-	cmd.Flags().StringVar(&request.Keep, "keep", "", "`RULES` for the snapshots that stay, or all (at first "+snapshot.DefaultKeep+")")
+	cmd.Flags().StringVar(&request.Schedule, "schedule", "",
+		"`CRON` line that says when to save (default: unchanged, or "+snapshot.DefaultSchedule+", in UTC)")
+	cmd.Flags().StringVar(&request.Keep, "keep", "",
+		"`RULES` for which snapshots to keep, or all (default: unchanged, or "+snapshot.DefaultKeep+")")
 	cmd.Flags().BoolVar(&request.Off, "off", false, "stop saving, and forget the repository; its snapshots stay")
 	return withCredentials(cmd)
 }
@@ -121,7 +123,10 @@ func newSnapshotRestoreCommand() *cobra.Command {
 	var f snapshotRestoreFlags
 	cmd := command.WithClient(&cobra.Command{
 		Use: "restore [flags] [STACK...|ID...]", Short: "Return stacks and their data to snapshots: plan, apply, and wait",
-		Long:    "Return stacks to snapshots. STACK stands for its newest one. The data that is replaced stays as an older copy.",
+		Long: `Return stacks to snapshots: their data, services, secrets and configs.
+
+Name a STACK to get its newest snapshot, or give an ID from skep snapshot ls. The command
+shows its plan and asks. The data that it replaces stays on its node as an older copy.`,
 		Example: "  skep snapshot restore --all --ssh-key backup.key --from sftp:backup@vault.example.com:skep",
 	}, f.run)
 	cmd.Flags().String("from", "", fromUsage)

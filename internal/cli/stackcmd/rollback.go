@@ -31,7 +31,7 @@ Without STACK, the stack is that of the project in this directory, or of --file.
 	f.addWithArgument(cmd)
 	f.addPlanFlags(cmd)
 	cmd.Flags().IntVar(&f.to, "to", 0,
-		"`NUMBER` of a deploy in skep history (default: the last good one before what the stack runs)")
+		"`NUMBER` of a deploy in skep history (default: the last successful deploy before the current one)")
 	return cmd
 }
 

@@ -69,8 +69,8 @@ func newVolumeGiveUpCommand() *cobra.Command {
 
 Use it if the data is lost, or its node will not return: tasks wait even after docker
 node rm. The next task starts with an empty volume. No file is deleted: if the node
-returns, its copy is an older one, and skep volume use makes it current again. The
-command is refused while a task writes to the volume.
+returns, skep volume ls shows its data as an older copy, and skep volume use goes back
+to it. The command is refused while a task writes to the volume.
 
 VOLUME may be the absolute path of a directory. Its next task needs a node on which that
 directory is empty.`,

@@ -36,9 +36,9 @@ The source stays as an older copy until you remove it. VOLUME may be a directory
 The managers carry the move out, so it continues if this command is interrupted. Run the
 command again to follow it.
 
-With --stack, all data of a stack is gathered on NODE, one home after another; repeat the
-command if it is interrupted. Data stays if each replica has its own, or if constraints
-exclude NODE.`,
+With --stack, all data of a stack moves to NODE, from one node at a time; repeat the
+command if it is interrupted. Two kinds of data stay where they are: the volumes that
+each replica has for itself, and the data of services whose constraints exclude NODE.`,
 		Example: `  skep volume move shop_db n2
   skep volume move --stack shop n2
   skep volume move --detach shop_db n2

@@ -75,7 +75,7 @@ func collectVolumes(out chan<- prometheus.Metric, volumes manager.VolumeCounts) 
 		moving.send(float64(n), phase)
 	}
 	age := newGauges(out, "swarm_volume_standby_age_seconds", "Age of the data in a volume's standby.", "volume", "node")
-	freeze := newGauges(out, "swarm_volume_standby_freeze_seconds", "How long its last round has frozen the writers.", "volume")
+	freeze := newGauges(out, "swarm_volume_standby_freeze_seconds", "How long its last sync has frozen the writers.", "volume")
 	stale := newGauges(out, "swarm_volume_standby_stale", "1 if a volume's standby is stale, or cannot be made.", "volume")
 	for name, s := range volumes.Standbys {
 		stale.send(float64(number(s.Stale)), name)

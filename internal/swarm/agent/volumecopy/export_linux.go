@@ -158,7 +158,7 @@ func (s *Server) sendStandbyTar(w http.ResponseWriter, r *http.Request, id strin
 	}
 	size, _ := archive.Measure(ctx, dir+"/.", nil) // a pass reports errors
 	if free, reserve, _ := spaceOf(dir); free-reserve < 2*size.Bytes {
-		return immovableError("it has no room for a further copy of the standby, and as much again for its rounds")
+		return immovableError("it has no room for a further copy of the standby, and as much again for its syncs")
 	}
 	for range standbyPasses {
 		end, err := s.staging.begin(ctx, "standby/"+id, operation{}, func(string) bool { return false })
@@ -176,7 +176,7 @@ func (s *Server) sendStandbyTar(w http.ResponseWriter, r *http.Request, id strin
 			return err
 		}
 	}
-	return immovableError("the rounds of its standby leave no time to read it")
+	return immovableError("the syncs of its standby leave no time to read it")
 }
 
 // passOver brings the staged sources up to date with a copy of a standby, and checks them against its manifest.

@@ -143,7 +143,7 @@ func TestRound_repairsAndReportsDamage(t *testing.T) {
 					for range tc.days {
 						time.Sleep(24 * time.Hour)
 						if _, err := p.round(); err != nil {
-							wantError(t, err, "the next round repairs that", true)
+							wantError(t, err, "the next sync repairs that", true)
 						}
 					}
 					if cost := p.wantRound(101); cost.Repaired.IsZero() {

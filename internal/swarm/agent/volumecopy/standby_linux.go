@@ -196,7 +196,7 @@ func (b standby) noteDamage(err error, at string) error {
 	}
 	b.log.Error("a standby is damaged; repairing it", "directory", b.dir, "err", err)
 	err = os.WriteFile(filepath.Join(b.dir, damageName), []byte(at), 0o600)
-	return errors.Join(fmt.Errorf("%w; the next round repairs that", archive.ErrDamaged), err)
+	return errors.Join(fmt.Errorf("%w; the next sync repairs that", archive.ErrDamaged), err)
 }
 
 // checkRoom refuses a copy of all data that would only fill the disk. The first one needs room for its spare, too.

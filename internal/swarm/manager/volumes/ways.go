@@ -164,7 +164,7 @@ func (a *advice) offerFailovers() {
 			text += " (this undoes the last restore or import)"
 		}
 		if stored.ImageError != "" { // a user may have mended that since, and only the failover asks the node again
-			text += " (first mend what its last round has found: " + stored.ImageError + ")"
+			text += " (first mend what its last sync has found: " + stored.ImageError + ")"
 		}
 		switch lacking := NamesOf(recordsExcept(a.records, s.Volumes)); {
 		case err != nil:

@@ -145,7 +145,7 @@ var table = []Label{
 			"before it has been healthy. `skep deploy` sets it",
 		checkBy(oneOf("true", "false"), nil)},
 	{Socket, OnContainer, "`read`, `cluster`, `engine`",
-		"a mount of `docker.sock` [leads to](../applications/routers.md#which-socket-a-task-gets) a socket that only reads, to " +
+		"a mount of `docker.sock` [becomes](../applications/routers.md#which-socket-a-task-gets) a socket that only reads, to " +
 			"the containers of all nodes, or to the plain engine. Only for the tasks of services: " +
 			"`docker run` ignores it, and refuses `read`",
 		checkBy(parseSocket, nil)},

@@ -97,6 +97,6 @@ func (s *Standby) Warning() string {
 	if !s.Stale {
 		return fmt.Sprintf("the standby on %s has a problem: %s", s.Node, s.Problem)
 	}
-	why := cmp.Or(s.Problem, "a round and the rest after it take longer than its interval")
+	why := cmp.Or(s.Problem, "a sync and the rest after it take longer than its interval")
 	return fmt.Sprintf("the standby on %s is stale, with the data of %s: %s", s.Node, s.TimeText(), why)
 }

@@ -52,7 +52,7 @@ func (m *mover) carryOutWithStandby(ctx context.Context) error {
 		return m.change(tx, func(r *localvolume.Record) { r.Move.Phase = localvolume.Installing })
 	})
 	if err == nil && !s.Time.Equal(lastRound) {
-		err = errors.New("the standby lacks the last round")
+		err = errors.New("the standby lacks the last sync")
 	}
 	if err != nil {
 		return &localvolume.TargetError{Err: err}
