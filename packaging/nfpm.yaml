@@ -28,6 +28,7 @@ contents:
   - {src: "packaging/systemd/*", dst: /usr/lib/systemd/system/}
   - {src: packaging/config/wg-quick.conf, dst: /usr/lib/systemd/system/wg-quick@.service.d/skep.conf}
   - {src: "packaging/firewalld/*", dst: /usr/lib/firewalld/services/}
+  - {src: packaging/ufw/skep, dst: /etc/ufw/applications.d/skep, type: "config|noreplace", file_info: {mode: 0644}}
   - {src: packaging/config/daemon.json, dst: /etc/skep/daemon.json, type: "config|noreplace", file_info: {mode: 0640}}
   - {src: packaging/config/manage.json, dst: /etc/skep/manage.json, type: "config|noreplace", file_info: {mode: 0640, group: docker}}
   - {src: "${BUILT}/skep.bash", dst: /usr/share/bash-completion/completions/skep, expand: true}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -94,15 +95,20 @@ func (s *testCluster) hubShell(t *testing.T, line string) result {
 	return run("hub# "+line, s.lab.Command(t.Context(), lab.Hub, "sh", "-c", line))
 }
 
-// enableUFW runs the commands of the manual on each machine.
+// enableUFW runs the commands of the manual on each machine, with the profile of the package.
 func (w ufwTest) enableUFW(t *testing.T) {
 	manual, err := os.ReadFile("../../docs/operating/firewall.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	profile, err := filepath.Abs("../../packaging/ufw/skep")
 	if err != nil {
 		t.Fatal(err)
 	}
 	rules := regexp.MustCompile(`(?m)^ufw .*$`).FindAllString(string(manual), -1)
 	subnet := w.mgr.addr[:strings.LastIndex(w.mgr.addr, ".")] + ".0/24"
 	for _, n := range w.nodes {
+		n.shell("install -m 644 '" + profile + "' /etc/ufw/applications.d").ok(t)
 		for _, rule := range rules {
 			n.shell(strings.ReplaceAll(rule, "192.0.2.0/24", subnet)).ok(t)
 		}
