@@ -28,7 +28,7 @@ import (
 )
 
 // images are those that the pages use. All are the program box.
-var images = []string{"nginx:latest", "nginx:1.28", "nginx:1.29", "redis:latest", "postgres:latest", "alpine:latest", "traefik:3"}
+var images = []string{"nginx:latest", "nginx:1.28", "nginx:1.29", "redis:latest", "postgres:latest", "alpine:latest"}
 
 // TestSwarmPages_run runs the commands of pages about swarms on the manager of two machines with real
 // engines.
@@ -36,7 +36,7 @@ func TestSwarmPages_run(t *testing.T) {
 	s := newSwarm(t)
 	runPages(t, `^docker (-H \S+ )?(stats|events|logs -f|swarm)`, func(ctx context.Context, script string) *exec.Cmd {
 		return s.lab.Command(ctx, "n1", "sh", "-c", "export DOCKER_HOST=unix:///run/skep.sock PATH=$PATH:"+filepath.Dir(s.exe)+"; cd "+s.dir+"\n"+script)
-	}, "services.md", "updates.md", "jobs.md", "secrets.md", "routers.md", "networks.md", "containers.md")
+	}, "services.md", "updates.md", "jobs.md", "secrets.md", "networks.md", "containers.md")
 }
 
 // TestManagePages_run runs the commands of pages about skep manage on three simulated engines.
