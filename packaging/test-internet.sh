@@ -3,6 +3,7 @@
 #   names           dnsmasq
 #   Docker Hub      docker-registry, with images that are assembled from this host's programs
 #   Let's Encrypt   Pebble, which validates its challenges
+#   a mail server   aiosmtpd, with STARTTLS and a password; it appends messages to $internet/mail
 #   a pager         a script that appends requests to $internet/pages
 #
 # Traefik is $SKEP_TRAEFIK, or that in $PATH, or else micromamba installs it from conda-forge.
@@ -10,6 +11,10 @@
 
 internet=$work/internet
 internet_address=198.51.100.254
+laptop_address=198.51.100.5
+# The site's addresses in docs/operating/address.md.
+floating_address=192.0.2.80
+balancer_address=203.0.113.80
 
 in_internet() { ip netns exec "$name" "$@"; }
 local_curl() { in_internet curl --silent --show-error --fail --noproxy '*' --cacert "$internet/ca.pem" "$@"; }
@@ -33,7 +38,8 @@ find_traefik() {
 start_internet() {
 	[ ! -d "$internet" ] || return 0
 	echo "== the internet"
-	need busybox-static curl dnsmasq-base docker-registry openssl pebble postgresql prometheus prometheus-alertmanager
+	need busybox-static caddy curl dnsmasq-base docker-registry haproxy openssl pebble postgresql prometheus \
+		prometheus-alertmanager python3-aiosmtpd
 	find_traefik
 	mkdir -p "$internet/pager/cgi-bin"
 	ip -n "$name" link set lo up
@@ -43,16 +49,21 @@ start_internet() {
 	(cd "$internet" && configure_servers)
 	serve names dnsmasq --keep-in-foreground --conf-file=/dev/null --pid-file --user=root --no-resolv --no-hosts \
 		--local=/#/ --addn-hosts="$internet/hosts" --log-facility=-
-	dnsmasq_pid=$!
 	serve registry docker-registry serve "$internet/registry.yml"
 	serve pebble PEBBLE_VA_NOSLEEP=1 PEBBLE_WFE_NONCEREJECT=0 \
 		pebble -config "$internet/pebble.json" -dnsserver 127.0.0.1:53
 	serve pager busybox httpd -f -p 127.0.0.1:8080 -h "$internet/pager"
-	serve proxy "$traefik" --entryPoints.https.address=:443 --providers.file.filename="$internet/proxy.yml" \
+	serve mail /usr/bin/python3 "$here/test-mail.py" $internet_address "$internet"
+	serve proxy "$traefik" --entryPoints.https.address=$internet_address:443 --providers.file.filename="$internet/proxy.yml" \
 		--serversTransport.rootCAs="$internet/ca.pem" --entryPoints.https.http.tls=true
 	await local_curl http://127.0.0.1:5000/v2/
 	await local_curl https://127.0.0.1:15000/roots/0 --output "$internet/acme-root.pem"
-	for image in busybox postgres traefik prometheus alertmanager; do
+	publish busybox postgres
+}
+
+# publish puts images into the registry.
+publish() {
+	for image; do
 		root=$internet/image
 		mkdir -p "$root/bin" "$root/etc/ssl/certs"
 		mkdir -m 1777 "$root/tmp"
@@ -67,17 +78,13 @@ start_internet() {
 	done
 }
 
-# remove_address removes an address from all names.
-remove_address() {
-	sed -i "/^$1 /d" "$internet/hosts"
-	kill -HUP "$dnsmasq_pid"
-}
-
 # configure_servers writes certificates and configuration into the current directory.
 configure_servers() {
-	names="registry-1.docker.io acme-v02.api.letsencrypt.org pager.example.com"
+	names="registry-1.docker.io acme-v02.api.letsencrypt.org acme-staging-v02.api.letsencrypt.org"
+	names="$names mail.example.com pager.example.com"
 	echo "$internet_address $names" >hosts
-	for n in 1 2 3; do echo "192.0.2.$n n$n.example.com shop.example.com"; done >>hosts
+	for n in 1 2 3; do echo "192.0.2.$n n$n.example.com"; done >>hosts
+	printf '%s\n' "$floating_address shop.example.com" "$laptop_address vault.example.com" >>hosts
 	set -- -x509 -days 2 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256
 	openssl req "$@" -subj /CN=internet -keyout ca.key -out ca.pem 2>openssl.log
 	openssl req "$@" -subj /CN=servers -keyout key.pem -out cert.pem -CA ca.pem -CAkey ca.key 2>openssl.log \
@@ -98,13 +105,13 @@ configure_servers() {
 		printf 'Content-Type: text/plain\r\n\r\n'
 	END
 	chmod +x pager/cgi-bin/alerts
-	: >pages
+	touch mail pages
 	cat >proxy.yml <<-END
 		tls: {certificates: [{certFile: $internet/cert.pem, keyFile: $internet/key.pem}]}
 		http:
 		  routers:
 		    registry: {rule: 'Host("registry-1.docker.io")', service: registry}
-		    acme: {rule: 'Host("acme-v02.api.letsencrypt.org")', service: acme, middlewares: [directory]}
+		    acme: {rule: 'HostRegexp("letsencrypt")', service: acme, middlewares: [directory]}
 		    pager: {rule: 'Host("pager.example.com")', service: pager, middlewares: [cgi]}
 		  middlewares:
 		    directory: {replacePathRegex: {regex: ^/directory, replacement: /dir}}
@@ -172,6 +179,14 @@ push_postgres() {
 	push library/postgres 17 '"Entrypoint": ["start-stop-daemon", "-S", "-c", "postgres", "-x", "/start"],
 		"Env": ["PATH=/usr/local/bin:/bin:'"$bin"'", "PGDATA=/var/lib/postgresql/data"], "StopSignal": "SIGINT",
 		"ExposedPorts": {"5432/tcp": {}}, "Volumes": {"/var/lib/postgresql/data": {}}'
+}
+
+# Like the official image, this one has no entry point, and keeps its certificates in /data.
+push_caddy() {
+	add_programs /usr/bin/caddy
+	mkdir "$root/config" "$root/data"
+	push library/caddy 2 '"Cmd": ["caddy", "run"], "Env": ["XDG_CONFIG_HOME=/config", "XDG_DATA_HOME=/data"],
+		"ExposedPorts": {"80/tcp": {}, "443/tcp": {}, "443/udp": {}, "2019/tcp": {}}'
 }
 
 push_traefik() {

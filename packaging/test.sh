@@ -22,7 +22,7 @@ need() {
 }
 need debootstrap systemd-container
 
-include=systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,man-db,rpm,ufw,openssh-server,curl,ca-certificates
+include=systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,man-db,rpm,ufw,openssh-server,curl,ca-certificates,restic,keepalived
 [ "$suite" = bookworm ] || include=$include,docker-cli
 if [ -d "$disk" ] && [ "$(cat "$disk.include" 2>/dev/null)" != $include ]; then
 	echo "$disk was made with other packages; delete it" >&2
@@ -100,7 +100,8 @@ boot() {
 halt() {
 	if [ -e "$work/$1/pid" ]; then
 		env kill -s "$2" "$(init_of "$1")" || true
-		wait "$(cat "$work/$1/pid")" || true
+		# Not wait: another shell may have booted the machine.
+		while ps -o stat= -p "$(cat "$work/$1/pid")" | grep -qv Z; do sleep 0.2; done
 		rm "$work/$1/pid"
 	fi
 	for cgroup in $cgroups; do
@@ -138,11 +139,13 @@ ip -n "$name" link add lan up type bridge
 mkdir "$work/packages"
 cp "$packages"/skep_*_"$arch.deb" "$packages/skep-image-$arch.tar" "$packages"/skep-*."$(uname -m).rpm" "$here"/test-*.sh "$work/packages"
 # The next release and an earlier one, as far as dpkg knows.
-dpkg-deb -R "$packages"/skep_*_"$arch.deb" "$work/next"
-sed -i 's/^Version: .*/&.next/' "$work/next/DEBIAN/control"
-dpkg-deb -Zgzip -z1 -b "$work/next" "$work/packages/next.deb" >/dev/null
-sed -i 's/^Version: .*/Version: 0.1.0/' "$work/next/DEBIAN/control"
-dpkg-deb -Zgzip -z1 -b "$work/next" "$work/packages/earlier.deb" >/dev/null
+if [ "$parts" != tutorial ]; then
+	dpkg-deb -R "$packages"/skep_*_"$arch.deb" "$work/next"
+	sed -i 's/^Version: .*/&.next/' "$work/next/DEBIAN/control"
+	dpkg-deb -Zgzip -z1 -b "$work/next" "$work/packages/next.deb" >/dev/null
+	sed -i 's/^Version: .*/Version: 0.1.0/' "$work/next/DEBIAN/control"
+	dpkg-deb -Zgzip -z1 -b "$work/next" "$work/packages/earlier.deb" >/dev/null
+fi
 
 # part runs a function of test-swarm.sh in a machine.
 part() { on "$1" sh /packages/test-swarm.sh "$2"; }
