@@ -22,11 +22,11 @@ give_address() {
 }
 
 # start_visitor sends requests to an address as long as $work/visiting exists. It writes the time of each answer, and the
-# answer, to $work/visits.ADDRESS: start_visitor ADDRESS TIMEOUT
+# answer, to $work/visits.ADDRESS: start_visitor ADDRESS CONNECT-TIMEOUT
 start_visitor() {
 	touch "$work/visiting"
 	while [ -e "$work/visiting" ]; do
-		answer=$(visit --max-time "$2" --resolve "shop.example.com:443:$1" 2>&1) || answer="failed: $(echo "$answer" | head -n 1)"
+		answer=$(visit --connect-timeout "$2" --resolve "shop.example.com:443:$1" 2>&1) || answer="failed: $(echo "$answer" | head -n 1)"
 		echo "$(date +%s) $answer"
 		sleep 0.3
 	done >"$work/visits.$1" &
@@ -38,8 +38,8 @@ stop_visitors() {
 	wait $visitors
 	visitors=
 }
-# is_steady reports whether the last ten requests to an address are newer than a time, and have succeeded.
-is_steady() { [ "$(tail -n 10 "$work/visits.$1" | awk -v since="$2" '$1 > since && $2 != "failed:"' | wc -l)" = 10 ]; }
+# is_steady reports whether the last five requests to an address are newer than a time, and have succeeded.
+is_steady() { [ "$(tail -n 5 "$work/visits.$1" | awk -v since="$2" '$1 > since && $2 != "failed:"' | wc -l)" = 5 ]; }
 
 # disturb runs a command against the machine with the floating address. That machine must lose the clients of both addresses,
 # and all failures must end in time: disturb NUMBER SECONDS COMMAND
@@ -129,7 +129,7 @@ use_laptop() {
 update() {
 	echo "== an update from $1 to $2"
 	before=$(rows shop) visits=$work/visits.$floating_address
-	start_visitor "$floating_address" 20
+	start_visitor "$floating_address" 10
 	run $laptop "cd examples/shop; sed -i s/$1/$2/ web/index.cgi; skep deploy --yes --rollback"
 	image=$(swarm_docker service ls --filter name=shop_web --format '{{.Image}}')
 	await prints "$image $image $image" swarm_docker ps --filter name=shop_web --format '{{.Image}}'

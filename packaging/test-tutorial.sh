@@ -105,7 +105,6 @@ run_blocks() {
 }
 
 section() {
-	[ "$1" != pull_a_plug ] || sleep 120
 	run_blocks start/tutorial.md "$1"
 	"check_$1"
 }
