@@ -227,8 +227,7 @@ move_home() {
 
 # remove_older_copies runs the commands that skep doctor prints for a former home.
 remove_older_copies() {
-	await run 1 'skep doctor | grep -o "docker volume rm [a-z0-9/_ ]*"'
-	run 1 'skep doctor' || true
+	await run 1 'skep doctor 2>&1 | grep -o "docker volume rm [a-z0-9/_ ]*"'
 	run 1 "$(cat "$work/output")"
 	await on 1 skep doctor
 }
