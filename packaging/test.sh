@@ -134,7 +134,8 @@ trap end EXIT
 trap 'exit 1' INT TERM
 
 ip netns add "$name"
-ip -n "$name" link add lan up type bridge
+# Without an address of its own, a bridge takes that of one of its ports, which come and go with the machines.
+ip -n "$name" link add lan address 02:00:00:00:00:01 up type bridge
 
 mkdir "$work/packages"
 cp "$packages"/skep_*_"$arch.deb" "$packages/skep-image-$arch.tar" "$packages"/skep-*."$(uname -m).rpm" "$here"/test-*.sh "$work/packages"
