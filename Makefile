@@ -61,7 +61,7 @@ ci: setup-tests setup-clients ## all that must pass before a change lands; needs
 	$(MAKE) ENGINE=newest --keep-going --jobs=2 --output-sync test-clients test-oldest test-tools
 	$(MAKE) ENGINE=newest test-chaos durations
 
-demo: build bin/engines ## three engines behind one manager, then as a swarm; DEMO=real or DEMO=simulated
+demo: build bin/engines demo/hello/hello ## a site with data survives a power cut; DEMO=real or DEMO=simulated
 	demo/demo.sh up $(DEMO)
 
 demo-down: build bin/engines ## removes them
@@ -69,6 +69,9 @@ demo-down: build bin/engines ## removes them
 
 bin/engines: FORCE
 	go build -o $@ ./demo/engines
+
+demo/hello/hello: FORCE
+	CGO_ENABLED=0 go build -o $@ ./demo/hello
 
 docs: ## writes the generated pages of docs/, and adds new features to the lists of internal/testing/arch
 	go run ./cmd/skep-docs >docs/reference/commands.md

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Docker Engines on this machine, one skep manager in front of them, and the
-# stock docker command line. Run it as `make demo`; `make demo-down` removes
-# everything it created. Where no real engine can run, it prints the reason and
-# uses simulated ones; `make demo DEMO=simulated` always does so, DEMO=real never.
+# Three Docker Engines on this machine become a swarm, and a site survives the loss of
+# one of them. Run it as `make demo`; `make demo-down` removes everything it created.
+# Where no real engine can run, it prints the reason and shows skep manage on simulated
+# ones; `make demo DEMO=simulated` always does so, DEMO=real never.
 set -euo pipefail
 
 cd "$(dirname "$0")/.."
@@ -26,38 +26,18 @@ else
 fi
 SOCKET=$RUN/skep.sock
 
-. demo/tour.sh
+. demo/simulated.sh
 . demo/swarm.sh
 
 say() { printf '\n\033[1m# %s\033[0m\n' "$*"; }
-run() { printf '\033[36m$ %s\033[0m\n' "$*"; "$@"; }
+prompt() { printf '\033[36m$ %s\033[0m\n' "$*"; }
+run() { prompt "$@"; "$@"; }
 # refused COMMAND: runs a command that must fail, and prints its error.
 refused() { if run "$@" 2>&1; then return 1; fi; }
 # status PATTERN: prints the matching lines about the engines in docker info.
 status() {
-	printf '\033[36m$ docker info\033[0m\n'
+	prompt docker info
 	docker info --format '{{range .SystemStatus}}{{println (index . 0) (index . 1)}}{{end}}' | grep "$@"
-}
-
-# Prints the manager's pid, if it is still the process that was started. Without
-# an init process that reaps children, it may be a zombie.
-manager() {
-	local pid start stat
-	read -r pid start 2>/dev/null <"$RUN/pid" || return 1
-	read -r -a stat 2>/dev/null <"/proc/$pid/stat" || return 1
-	[ "${stat[21]}" = "$start" ] && [ "${stat[2]}" != Z ] && echo "$pid"
-}
-no_manager() { ! manager >/dev/null; }
-
-# Stops the demo's manager, of real or of simulated engines.
-stop_manager() {
-	local pid
-	if pid=$(manager); then
-		kill "$pid"
-		retry 20 no_manager || kill -KILL "$pid"
-	fi
-	bin/engines stop "$RUN"
-	rm -f "$RUN/pid" "$SOCKET" # left by a manager that was killed
 }
 
 # All users can write to /tmp: a directory there is only used if the caller owns it.
@@ -75,7 +55,7 @@ down() {
 	fi
 	if [ -d "$RUN" ]; then
 		make_run
-		stop_manager
+		bin/engines stop "$RUN"
 		rm -rf "$RUN"
 	fi
 }
@@ -86,7 +66,7 @@ retry() {
 	shift
 	until "$@"; do
 		[ $SECONDS -lt $end ] || return 1
-		sleep 0.2
+		sleep 0.5
 	done
 }
 shows() { docker info 2>/dev/null | grep -c "$1: $2" | grep -qx "$3"; }
@@ -94,18 +74,8 @@ shows() { docker info 2>/dev/null | grep -c "$1: $2" | grep -qx "$3"; }
 # Starts three real engines. Fails if they do not start.
 real_engines() {
 	say "Three Docker Engines, each in a small machine of its own"
-	run "${LAB[@]}" up -n 3 --label n1:rack=a --label n2:rack=b --label n3:rack=b
-}
-
-start_real_manager() {
-	say "One skep manager makes them one"
-	# The manager runs on the lab's LAN; its socket can be reached from the host.
-	setsid "${LAB[@]}" exec hub -- "$SKEP" manage -H "unix://$SOCKET" --state-dir "$RUN/state" 'nodes://10.99.0.[11:13]:2375' \
-		</dev/null >"$RUN/log" 2>&1 &
-	local pid=$!
-	echo "$pid $(cut -d' ' -f22 "/proc/$pid/stat")" >"$RUN/pid"
-	echo "skep manage -H unix://$SOCKET 'nodes://10.99.0.[11:13]:2375'"
-	retry 30 shows Status Healthy 3 || { cat "$RUN/log" >&2; exit 1; }
+	prompt skep lab --name "$NAME" up -n 3
+	"${LAB[@]}" up -n 3 >/dev/null
 }
 
 start_simulated() {
@@ -122,7 +92,7 @@ simulated() {
 	say "These engines are simulated, because $1"
 	echo "They speak Docker's API and remember what they are told, but run no programs:"
 	echo "containers only seem to run. skep and the docker command line are real."
-	[ "$1" = "you asked for it" ] || echo "To see real engines: sudo make demo, on Linux with Docker Engine installed."
+	[ "$1" = "you asked for it" ] || echo "To see a failover on real engines: sudo make demo, on Linux with Docker Engine installed."
 	start_simulated
 	if ! command -v docker >/dev/null; then
 		without_docker
@@ -156,8 +126,8 @@ up() {
 	local mode=$1 why
 	export DOCKER_HOST=unix://$SOCKET DOCKER_BUILDKIT=0 DOCKER_CLI_HINTS=false
 	unset DOCKER_CONTEXT
+	down >/dev/null # an earlier demo
 	make_run
-	stop_manager
 	if [ "$mode" = simulated ]; then
 		simulated "you asked for it"
 		return
@@ -166,11 +136,10 @@ up() {
 	[ "$(id -u)" != 0 ] || scripts/setup.sh || true
 	if ! why=$("$SKEP" lab check 2>&1); then
 		why=${why#skep: }
+	elif ! type -P curl >/dev/null; then
+		why="curl is not installed"
 	elif real_engines; then
-		start_real_manager
-		tour_real
 		tour_swarm
-		yours
 		return
 	else
 		why="real ones did not come up; the reason stands above"

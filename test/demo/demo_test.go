@@ -18,15 +18,10 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // demoTimeout detects a demo that hangs; it does not measure speed.
-const demoTimeout = 5 * time.Minute
-
-// killTime is how long `demo.sh down` waits before it kills a manager that does not end.
-const killTime = 20 * time.Second
+const demoTimeout = 10 * time.Minute
 
 // nobodyUID is the user ID that runs the demo when the tests are run by root.
 const nobodyUID = 65534
@@ -90,7 +85,8 @@ func newDemoUser(t *testing.T, root bool) *demoUser {
 	}
 	t.Cleanup(func() { os.RemoveAll(tree) })
 	repo := filepath.Join("..", "..")
-	for _, path := range []string{"demo/demo.sh", "demo/tour.sh", "demo/swarm.sh", "scripts/setup.sh"} {
+	files := []string{"demo/demo.sh", "demo/simulated.sh", "demo/swarm.sh", "demo/compose.yaml", "demo/hello/Dockerfile", "scripts/setup.sh"}
+	for _, path := range files {
 		content, err := os.ReadFile(filepath.Join(repo, path))
 		if err == nil {
 			err = os.MkdirAll(filepath.Join(tree, filepath.Dir(path)), 0o755)
@@ -333,43 +329,6 @@ func TestDemo_withoutTheDockerCLIExplainsHowToInstallIt(t *testing.T) {
 	defer response.Body.Close()
 	if body, err := io.ReadAll(response.Body); err != nil || !strings.Contains(string(body), `"SystemStatus"`) {
 		t.Errorf("the response is %s (%v)", body, err)
-	}
-}
-
-func TestDemo_downDoesNotWaitForAZombieManager(t *testing.T) {
-	s := newDemoUser(t, false)
-	if err := os.Mkdir(s.runDir(), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	manager := exec.Command("true")
-	if os.Geteuid() == 0 {
-		manager.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobodyUID, Gid: nobodyUID}}
-		if err := os.Chown(s.runDir(), nobodyUID, nobodyUID); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := manager.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = manager.Wait() })
-	pid := manager.Process.Pid
-	if err := unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOWAIT, nil); err != nil {
-		t.Fatal(err)
-	}
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	note := fmt.Sprintf("%d %s\n", pid, strings.Fields(string(stat))[21])
-	if err := os.WriteFile(filepath.Join(s.runDir(), "pid"), []byte(note), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	began := time.Now()
-	if out, err := s.demo("down"); err != nil {
-		t.Errorf("%v: %s", err, out)
-	}
-	if took := time.Since(began); took > killTime {
-		t.Errorf("took %v", took)
 	}
 }
 

@@ -1,3 +1,3 @@
-// Package demo runs the demo as an unprivileged user where no real Docker Engine
-// can run, and checks its output.
+// Package demo runs the demo and checks its output: as root on real engines, and as an unprivileged user on
+// simulated ones.
 package demo
