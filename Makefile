@@ -20,7 +20,7 @@ SIMULATION = ./internal/swarm/manager/simulation
 UNIT_WITHOUT_SIMULATION = $$(go list $(UNIT) | grep -v /simulation$$)
 # The longest packages start first: at the end they would leave the processors idle.
 INTEGRATION = $(addprefix ./test/,swarm network upgrade virtualengine volumes docs stores ha images) \
-	  $$(go list ./test/... | grep -vE '/(ui|takeover|chaos|failover|notify|snapshots)$$')
+	  $$(go list ./test/... | grep -vE '/(ui|takeover|chaos|demo|examples|failover|notify|snapshots)$$')
 # With this overlay of Go's runtime, a seed gives the same run each time: see internal/testing/repeatable.
 OVERLAY = bin/overlay/overlay.json
 
@@ -116,8 +116,8 @@ test-simulation: $(OVERLAY) ## simulated swarms under random faults
 test-integration: setup-tests build ## the suites of test/ on real engines, with upgrades, restores and key-value stores
 	@$(GOTEST) -count=1 -p 4 -parallel 2 -timeout 40m $(INTEGRATION)
 
-test-outages: setup-tests build ## automatic failovers, messages and snapshots on real engines; they mostly wait
-	@$(GOTEST) -count=1 -p 3 -timeout 20m ./test/failover ./test/notify ./test/snapshots
+test-outages: setup-tests build ## automatic failovers, messages, snapshots, the demo and the examples; they mostly wait
+	@$(GOTEST) -count=1 -p 4 -timeout 20m $(addprefix ./test/,snapshots examples notify failover demo)
 
 test-oldest: setup-tests build ## tasks, images and skep takeover on the oldest supported engine
 	@DOCKERD= ENGINE=$(OLDEST_ENGINE) $(GOTEST) -count=1 -short -p 1 -parallel 2 -timeout 30m \

@@ -2,10 +2,11 @@
 # Installs from the distribution what this machine lacks. An engine that is there is neither touched
 # nor restarted, and the servers that tests start by themselves do not run as services.
 #
-#   scripts/setup.sh            Docker Engine and its command line, for the demo
+#   scripts/setup.sh            Docker Engine, its command line and curl, for the demo
 #   scripts/setup.sh journeys   also nftables, PostgreSQL and a registry, for make test
 #   scripts/setup.sh tests      also etcd, ZooKeeper, ufw, systemd's tools, promtool, Chromium (350 MB),
-#                               restic, SQLite, MariaDB, rsync, sshd, aiosmtpd, mkfs, and the headers for what engine.sh builds
+#                               restic, SQLite, MariaDB, rsync, sshd, aiosmtpd, mkfs, Patroni, HAProxy, Caddy,
+#                               and the headers for what engine.sh builds
 #   scripts/setup.sh clients    Docker Engine and Ansible
 #   scripts/setup.sh conda      only programs of conda-forge, if this machine has micromamba
 set -eu
@@ -32,6 +33,7 @@ need="" wish=""
 PATH=$PATH:/usr/sbin:/sbin
 { command -v dockerd && command -v docker; } >/dev/null || need=" docker.io"
 command -v iptables >/dev/null || need="$need iptables"
+command -v curl >/dev/null || need="$need curl"
 if [ "${1:-}" = journeys ] || [ "${1:-}" = tests ]; then
 	command -v nft >/dev/null || need="$need nftables"
 	ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || need="$need postgresql"
@@ -50,6 +52,10 @@ if [ "${1:-}" = tests ]; then
 	command -v mkfs.btrfs >/dev/null || need="$need btrfs-progs"
 	command -v mkfs.ext4 >/dev/null || need="$need e2fsprogs"
 	command -v etcd >/dev/null || need="$need etcd-server"
+	[ -e /usr/bin/patroni ] || need="$need patroni"
+	[ -e /usr/lib/python3/dist-packages/etcd ] || need="$need python3-etcd"
+	command -v haproxy >/dev/null || need="$need haproxy"
+	command -v caddy >/dev/null || need="$need caddy"
 	[ -e /usr/share/java/zookeeper.jar ] || need="$need zookeeper"
 	command -v systemd-socket-activate >/dev/null || need="$need systemd"
 	command -v chromium >/dev/null || need="$need chromium"
@@ -90,14 +96,15 @@ fi
 [ -z "$wish" ] || ! known "$wish" || need="$need $wish"
 case $need in
 # What is for tests alone is not to run as a service.
-*etcd-server* | *zookeeper* | *prometheus* | *postgresql* | *docker-registry* | *openssh-server*) export RUNLEVEL=1 ;;
+*etcd-server* | *zookeeper* | *prometheus* | *postgresql* | *docker-registry* | *openssh-server* | \
+	*patroni* | *haproxy* | *caddy*) export RUNLEVEL=1 ;;
 esac
 echo "skep: installing$need"
 # shellcheck disable=SC2086 # a list of packages
 apt-get install -y -qq --no-install-recommends $need >/dev/null
 # systemd knows no runlevel.
 for service in etcd-server:etcd prometheus:prometheus postgresql:postgresql docker-registry:docker-registry \
-	openssh-server:ssh; do
+	openssh-server:ssh patroni:patroni haproxy:haproxy caddy:caddy; do
 	case $need in
 	*${service%:*}*) [ ! -d /run/systemd/system ] || systemctl --quiet disable --now "${service#*:}.service" ;;
 	esac
