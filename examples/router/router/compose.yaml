@@ -23,5 +23,5 @@ networks:
 volumes:
   acme:
 x-skep: # when its machine is lost, Traefik starts on another one with its certificates
-  standby: 5m
+  standby: 1m
   failover: auto
