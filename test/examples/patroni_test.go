@@ -64,12 +64,13 @@ func psql(member, sql string) string {
 
 func (s swarm) machineOf(member string) string {
 	s.T.Helper()
-	return strings.TrimSpace(s.Run("docker service ps postgres_patroni --filter desired-state=running --format '{{.Node}}' --filter name=" + task(member)))
+	const running = "docker service ps postgres_patroni --filter desired-state=running --format '{{.Node}}'"
+	return strings.TrimSpace(s.Until(running + " --filter name=" + task(member)))
 }
 
 func (s swarm) imageOf(service string) string {
 	s.T.Helper()
-	return strings.TrimSpace(s.Run("docker service inspect --format '{{.Spec.TaskTemplate.ContainerSpec.Image}}' " + service))
+	return strings.TrimSpace(s.Until("docker service inspect --format '{{.Spec.TaskTemplate.ContainerSpec.Image}}' " + service))
 }
 
 // awaitCluster waits until Patroni has a primary, a synchronous standby and a further replica, and returns the primary.
@@ -123,7 +124,7 @@ func (s swarm) cutReplication(primary, machine string) {
 // acknowledged returns the IDs of all writes that the client has logged.
 func (s swarm) acknowledged() []string {
 	s.T.Helper()
-	log := s.Until("docker -H " + s.engine(s.Manager) + " logs $(docker -H " + s.engine(s.Manager) + " ps -q --filter name=client_writer)")
+	log := s.Until("export DOCKER_HOST=" + s.engine(s.Manager) + "; docker logs $(docker ps -q --filter name=client_writer) 2>/dev/null")
 	return regexp.MustCompile(`(?m)^[0-9a-f-]{36}$`).FindAllString(log, -1)
 }
 
@@ -147,7 +148,8 @@ func (s swarm) awaitWrites() {
 func (s swarm) checkWrites() {
 	s.T.Helper()
 	acknowledged := s.acknowledged()
-	rows := s.Until(`docker exec client_writer.1 sh -c 'PGPASSWORD=$(cat /run/secrets/postgres-password) psql -qAt -c "SELECT id FROM orders" "$DATABASE_URL"'`)
+	rows := s.Until(`docker exec client_writer.1 sh -c '
+		PGPASSWORD=$(cat /run/secrets/postgres-password) psql -qAt -c "SELECT id FROM orders" "$DATABASE_URL"'`)
 	s.Must(contains(rows, acknowledged))
 	s.T.Logf("all %d acknowledged writes are there", len(acknowledged))
 }
