@@ -20,7 +20,7 @@ SIMULATION = ./internal/swarm/manager/simulation
 UNIT_WITHOUT_SIMULATION = $$(go list $(UNIT) | grep -v /simulation$$)
 # The longest packages start first: at the end they would leave the processors idle.
 INTEGRATION = $(addprefix ./test/,swarm network upgrade virtualengine volumes docs stores ha images) \
-	  $$(go list ./test/... | grep -vE '/(ui|takeover|chaos|failover|notify|snapshots)$$')
+	  $$(go list ./test/... | grep -vE '/(ui|takeover|chaos|demo|examples|failover|notify|snapshots)$$')
 # With this overlay of Go's runtime, a seed gives the same run each time: see internal/testing/repeatable.
 OVERLAY = bin/overlay/overlay.json
 
@@ -61,7 +61,7 @@ ci: setup-tests setup-clients ## all that must pass before a change lands; needs
 	$(MAKE) ENGINE=newest --keep-going --jobs=2 --output-sync test-clients test-oldest test-tools
 	$(MAKE) ENGINE=newest test-chaos durations
 
-demo: build bin/engines ## three engines behind one manager, then as a swarm; DEMO=real or DEMO=simulated
+demo: build bin/engines demo/hello/hello ## a site with data survives a power cut; DEMO=real or DEMO=simulated
 	demo/demo.sh up $(DEMO)
 
 demo-down: build bin/engines ## removes them
@@ -69,6 +69,9 @@ demo-down: build bin/engines ## removes them
 
 bin/engines: FORCE
 	go build -o $@ ./demo/engines
+
+demo/hello/hello: FORCE
+	CGO_ENABLED=0 go build -o $@ ./demo/hello
 
 docs: ## writes the generated pages of docs/, and adds new features to the lists of internal/testing/arch
 	go run ./cmd/skep-docs >docs/reference/commands.md
@@ -113,8 +116,8 @@ test-simulation: $(OVERLAY) ## simulated swarms under random faults
 test-integration: setup-tests build ## the suites of test/ on real engines, with upgrades, restores and key-value stores
 	@$(GOTEST) -count=1 -p 4 -parallel 2 -timeout 40m $(INTEGRATION)
 
-test-outages: setup-tests build ## automatic failovers, messages and snapshots on real engines; they mostly wait
-	@$(GOTEST) -count=1 -p 3 -timeout 20m ./test/failover ./test/notify ./test/snapshots
+test-outages: setup-tests build ## automatic failovers, messages, snapshots, the demo and the examples; they mostly wait
+	@$(GOTEST) -count=1 -p 4 -timeout 20m $(addprefix ./test/,snapshots examples notify failover demo)
 
 test-oldest: setup-tests build ## tasks, images and skep takeover on the oldest supported engine
 	@DOCKERD= ENGINE=$(OLDEST_ENGINE) $(GOTEST) -count=1 -short -p 1 -parallel 2 -timeout 30m \
