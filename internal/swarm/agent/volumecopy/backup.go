@@ -201,6 +201,7 @@ func (n Node) InstallStandby(ctx context.Context, s *localvolume.Standby, asOlde
 	replaces, _ := json.Marshal(s.Replaces) // it cannot fail
 	query.Set("replaces", string(replaces))
 	query.Set("older", strconv.FormatBool(asOlder))
+	query.Set("installs", strconv.Itoa(s.Installs))
 	if err := n.callWithin(ctx, copyTimeout, newRequest(http.MethodPost, s.ID, opStandbyInstall, query), &at); err != nil {
 		return at, fmt.Errorf("cannot use the standby on node %s: %w", n.Name, explainUnsupported(err))
 	}

@@ -56,7 +56,7 @@ const (
 	opRound          = "round"           // ?tokens=&base=&interval=&stopped=; returns a stream, frozenTrailer and noSnapshotTrailer
 	opStandbyBase    = "standby-base"    // ?tokens=; returns the base for opRound
 	opStandbyStore   = "standby-store"   // ?tokens=&time=; takes the result of opRound, and returns the time of the last damage
-	opStandbyInstall = "standby-install" // ?tokens=&older=&replaces=; returns the time of the data
+	opStandbyInstall = "standby-install" // ?tokens=&older=&replaces=&installs=; returns the time of the data
 	opStandbyRemove  = "standby-remove"
 
 	// These are for snapshots of stacks. Releases without those answer them with 501.

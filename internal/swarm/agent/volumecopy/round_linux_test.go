@@ -172,6 +172,20 @@ func TestInstallStandby_takesOnlyACopyWithAllFiles(t *testing.T) {
 	}
 }
 
+func TestInstallStandby_refusesTheDelayedRequestOfAFormerLeader(t *testing.T) {
+	withPair(t, "ext4", func(t *testing.T, p *pair) {
+		p.wantRound(101)
+		former, present := testStandby(), testStandby()
+		former.Installs, present.Installs = 1, 2
+		_, err := p.to.InstallStandby(t.Context(), present, false)
+		must(t, err)
+		p.to.write("after the failover")
+		_, err = p.to.InstallStandby(t.Context(), former, false)
+		wantError(t, err, "a later leader", false)
+		p.to.wantContent("after the failover")
+	})
+}
+
 func TestRound_keepsOneSnapshotWhileItIsUsefulAndThereIsRoom(t *testing.T) {
 	withPair(t, "btrfs", func(t *testing.T, p *pair) {
 		for range 3 {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -46,6 +47,8 @@ type Server struct {
 	readLeases      func(context.Context) error
 	checkRepository func(context.Context, []byte) error
 	log             *slog.Logger
+	// installs has the highest localvolume.Standby.Installs of each standby, by ID. No request outlasts this process.
+	installs sync.Map
 }
 
 // NewServer returns a Server.

@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -83,6 +84,7 @@ func (s *Server) serveStandby(w http.ResponseWriter, r *http.Request, id, operat
 	}
 	dir := filepath.Join(in.root, standbysName, id)
 	if operation == opStandbyRemove {
+		s.installs.Delete(id)
 		return os.RemoveAll(dir)
 	}
 	tokens, err := tokensOf(r)
@@ -99,6 +101,9 @@ func (s *Server) serveStandby(w http.ResponseWriter, r *http.Request, id, operat
 	case opStandbyIndex:
 		return s.sendIndex(w, numbered(b.spare, partOf(r)))
 	case opStandbyInstall:
+		if err := s.checkInstallOrder(id, r); err != nil {
+			return err
+		}
 		var replaces map[string]localvolume.Former
 		_ = json.Unmarshal([]byte(r.URL.Query().Get("replaces")), &replaces) // older managers send none
 		answer, err = b.install(ctx, dockerapi.Bool(r, "older"), dockerapi.Bool(r, "aside"), replaces)
@@ -116,6 +121,21 @@ func (s *Server) serveStandby(w http.ResponseWriter, r *http.Request, id, operat
 		return err
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, answer)
+}
+
+// checkInstallOrder refuses an installation that a later one has overtaken. An older copy replaces no data, and older
+// managers send no count. The caller has preempted the other operations on the standby.
+func (s *Server) checkInstallOrder(id string, r *http.Request) error {
+	count, err := strconv.Atoi(r.URL.Query().Get("installs"))
+	if isCounted := err == nil && !dockerapi.Bool(r, "older"); !isCounted {
+		return nil
+	}
+	stored, _ := s.installs.Load(id)
+	if highest, _ := stored.(int); count < highest {
+		return immovableError("a later leader has asked for this standby")
+	}
+	s.installs.Store(id, count)
+	return nil
 }
 
 // readManifest returns the zero value for a copy that is not complete.

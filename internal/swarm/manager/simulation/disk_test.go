@@ -51,6 +51,7 @@ type disk struct {
 	unmounted map[string]volumeCopy
 	staged    map[string]*stagedCopy
 	standbys  map[string]*standbyCopy // by ID
+	installs  map[string]int          // the highest Standby.Installs, by ID
 	// failsRounds is set while no standby gets the data of this disk.
 	failsRounds bool
 }
@@ -99,7 +100,7 @@ func (s *storage) attach(e *engine, hostname string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := &disk{
-		hostname: hostname, engine: e, standbys: map[string]*standbyCopy{},
+		hostname: hostname, engine: e, standbys: map[string]*standbyCopy{}, installs: map[string]int{},
 		volumes: map[string]volumeCopy{}, unmounted: map[string]volumeCopy{}, staged: map[string]*stagedCopy{},
 	}
 	for _, old := range s.disks {

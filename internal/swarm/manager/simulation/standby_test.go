@@ -56,11 +56,16 @@ func (e *volumeEngines) RenewStandby(ctx context.Context, s *localvolume.Standby
 }
 
 func (e *volumeEngines) InstallStandby(ctx context.Context, s *localvolume.Standby, asOlder bool) (time.Time, error) {
-	id, node, names, replaces := s.ID, s.Node.ID, s.Volumes(), s.Replaces
+	id, node, names, replaces, installs := s.ID, s.Node.ID, s.Volumes(), s.Replaces, s.Installs
 	return call(ctx, e, node, 0, func(d *disk) (time.Time, error) {
 		if asOlder {
 			return time.Time{}, nil
 		}
+		if installs < d.installs[id] {
+			e.rules.transcript.logf("%s refuses the delayed installation of %s", node, e.manager)
+			return time.Time{}, fmt.Errorf("a later leader has asked %s for this standby", node)
+		}
+		d.installs[id] = installs
 		round := d.standbys[id]
 		for _, name := range names {
 			if !round.has(name) || round.isDamaged || d.inUse(name) {

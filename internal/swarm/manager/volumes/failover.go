@@ -133,7 +133,10 @@ func InstallStandby(
 		return nil, err
 	}
 	err = st.Update(ctx, func(tx *store.Tx) error {
-		return cmp.Or(begin(tx), ChangeStandby(tx, s.ID, func(stored *localvolume.Standby) { stored.Installing = true }))
+		return cmp.Or(begin(tx), ChangeStandby(tx, s.ID, func(stored *localvolume.Standby) {
+			stored.Installs++
+			stored.Installing, s.Installs = true, stored.Installs
+		}))
 	})
 	if err != nil {
 		return nil, err

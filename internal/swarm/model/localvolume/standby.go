@@ -41,6 +41,9 @@ type Standby struct {
 	ImageError string `json:"imageError,omitempty"`
 	// Installing is set once a failover has begun, until the next round. The files at its paths on Node are its own.
 	Installing bool `json:"installing,omitempty"`
+	// Installs counts the installations that leaders have begun. Node refuses a request with a lower count than one that
+	// it has had. Otherwise the delayed request of a former leader could replace the data after the failover.
+	Installs int `json:"installs,omitempty"`
 
 	// Stopped is only for RenewStandby, which fails if a container uses one of these volumes.
 	Stopped []string `json:"-"`
