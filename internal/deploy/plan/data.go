@@ -91,11 +91,6 @@ func (p *planner) planData() {
 		p.listData(service)
 		p.warnOfLeftData(service)
 	}
-	for i, v := range p.Volumes {
-		p.Volumes[i].FailsOver = len(v.Services) > 0 && !slices.ContainsFunc(services, func(s *draft) bool {
-			return slices.Contains(v.Services, s.Spec.Name) && s.Spec.Labels[skeplabel.Failover] != skeplabel.FailoverAuto
-		})
-	}
 }
 
 // entry returns the plan's entry for some data, which it adds if necessary. The pointer is valid until the next call.
@@ -162,9 +157,17 @@ func (p *planner) listData(service *draft) {
 			continue
 		}
 		if entry := p.entry(m.Name); service.waits() || entry.Upload != nil {
-			entry.Services = appendNew(entry.Services, service.Spec.Name)
+			entry.addService(service)
 		}
 	}
+}
+
+// addService adds a service that depends on the data. The data fails over only if all such services ask for that. If its
+// node is down already, the plan promises no failover: the node may have had no lease.
+func (v *Volume) addService(service *draft) {
+	isAuto := service.Spec.Labels[skeplabel.Failover] == skeplabel.FailoverAuto
+	v.FailsOver = isAuto && !v.Down && (v.FailsOver || len(v.Services) == 0)
+	v.Services = appendNew(v.Services, service.Spec.Name)
 }
 
 // listAnonymous adds the anonymous volumes that a service keeps to the plan, and warns of those that it may lose.
@@ -180,7 +183,7 @@ func (p *planner) listAnonymous(service *draft) {
 		case !isListed && slices.ContainsFunc(service.oldMounts(), isAtTarget):
 			p.warn("service %s keeps the files of %s only if its image declares that volume", spec.Name, v.Title())
 		case service.waits():
-			p.entry(name).Services = []string{spec.Name}
+			p.entry(name).addService(service)
 		}
 	}
 }

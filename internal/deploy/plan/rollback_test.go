@@ -52,6 +52,15 @@ func TestNewRollback_createsAndUpdatesButRemovesNothing(t *testing.T) {
 		"shop_pruned was removed since; if it has anonymous volumes", "data does not go back, and no migration is undone")
 }
 
+func TestNewRollback_saysWhetherDataFailsOver(t *testing.T) {
+	release, w := releaseOf(t, database), newWorld(t).deploy(database)
+	release.Services[0].Spec.Labels["skep.standby"], release.Services[0].Spec.Labels["skep.failover"] = "1m", "auto"
+	w.Volumes = map[string]plan.Volume{"shop_db": {Nodes: []string{"n1"}}}
+	w.wantRollback(release, "without n1, shop_db fails over")
+	w.Volumes["shop_db"] = plan.Volume{Nodes: []string{"n1"}, Down: true}
+	w.wantRollback(release, "which is down; without n1, shop_db waits")
+}
+
 func TestNewRollback_saysWhatTheNameOfAnImageDoesNotShow(t *testing.T) {
 	release, w := releaseOf(t, web("")), newWorld(t).deploy(web(""))
 	if w.wantRollback(release).Changes {
