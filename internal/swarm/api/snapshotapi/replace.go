@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/api/snapshotapi/contents"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -148,8 +149,11 @@ func (r *restoration) install(ctx context.Context, l *contents.Load) error {
 	}
 	r.say("Restored %s on %s.", words.List(l.Names), l.Node)
 	for _, name := range slices.Sorted(maps.Keys(older)) {
-		if older[name] != "" {
-			r.say("  The former data of %s stays as %s.", name, older[name])
+		if former := older[name]; former != "" {
+			if !localvolume.IsDirectory(former) {
+				former = l.Node.String() + "/" + former // docker volume rm needs that form on other machines
+			}
+			r.say("  The former data of %s stays as %s.", name, former)
 		}
 	}
 	return r.change(ctx, func(ctx context.Context, _ *store.View, _ swarmv1.ControlClient) error {

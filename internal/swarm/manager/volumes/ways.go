@@ -216,7 +216,7 @@ func (a *advice) offerOlderCopy() {
 			}
 		}
 		if len(arguments) == len(a.records) && !tasks.NodeDown(a.view.Nodes.Get(c.Node.ID)) {
-			a.offer(volumestatus.UseCopy, "go back to the older copy on "+c.Node.String(), arguments...)
+			a.offer(volumestatus.UseCopy, "go back to the older copy on "+c.Node.String()+", and lose later writes", arguments...)
 			return
 		}
 	}
