@@ -91,7 +91,7 @@ func returnsDataAndRelease(s *swarm) {
 	s.deployShop("2", "COMPOSE_PROFILES=later")
 	blog := s.Run(tiny("blog", "id"))
 
-	s.snapshot("n3", "restore -y shop")
+	s.want(s.snapshot("n3", "restore -y shop"), `stays as n\d/shop_\S+\.older-`)
 	s.wantShop("shop", "1")
 	s.wantNo(s.Run("docker service ls && "+tiny("shop", "list /named")), "added")
 	s.want(s.Run(tiny("shop", "cat /cache/row")), "cache-later")
