@@ -195,4 +195,5 @@ func (w *simulatedSwarm) stop() {
 		m.stopWhenDeposed()
 	}
 	w.network.reset(func(*connection) bool { return true })
+	time.Sleep(keepalive) // after which the servers of silent connections have noticed
 }
