@@ -160,8 +160,11 @@ web_tasks() {
 use_traefik() {
 	publish traefik
 	run_blocks applications/routers.md traefik
+	check_traefik
+}
+check_traefik() {
 	await visit
-	visit --resolve "shop.example.com:443:$balancer_address"
+	await visit --resolve "shop.example.com:443:$balancer_address"
 	prints https://shop.example.com/ on $laptop curl -sS -o /dev/null -w '%{redirect_url}' http://shop.example.com
 	update Welcome Hello
 }

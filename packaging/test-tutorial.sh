@@ -225,10 +225,10 @@ move_home() {
 	await standby
 }
 
-# remove_older_copies runs the commands that skep doctor prints for a former home.
+# remove_older_copies runs the command that skep doctor prints for a former home. After a cut, that command is refused until
+# the home has stopped its old tasks.
 remove_older_copies() {
-	await run 1 'skep doctor 2>&1 | grep -o "docker volume rm [a-z0-9/_ ]*"'
-	run 1 "$(cat "$work/output")"
+	await run 1 'command=$(skep doctor 2>&1 | grep -o "docker volume rm [a-z0-9/_ ]*"); $command'
 	await on 1 skep doctor
 }
 
