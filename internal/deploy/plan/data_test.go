@@ -302,6 +302,15 @@ func TestNew_keepsReplicasTogetherUnlessTheyAreSpread(t *testing.T) {
 	m.apply("n1", "n2").want(file, "different data")
 }
 
+func TestNew_warnsOnceBeforeASecondReplicaWritesToTheSameFiles(t *testing.T) {
+	file := func(replicas string) string {
+		return web("scale: "+replicas+", volumes: ['named:/n']") + "\nvolumes: {named: }"
+	}
+	m := newMachines(t, nil).want(file("1"), "!WARNING").apply("n1")
+	m.want(file("2"), "WARNING", "the same files in shop_named").apply("n1", "n1")
+	m.want(file("3"), "!WARNING")
+}
+
 func TestNew_leavesTheMountsOfAnEarlierReleaseAsTheyAre(t *testing.T) {
 	file := mounting("./data:/data /srv/x:/x", "./data:/data:ro ./keys:/keys")
 	files := map[string]string{"data/row": "1", "keys": "private"}

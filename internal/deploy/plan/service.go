@@ -217,6 +217,9 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 	if s.Manual {
 		old.Mode = spec.GetMode() // users start it by changing that
 	}
+	if warning := localvolume.SecondWriterWarning(&swarmv1.Service{Spec: old}, &swarmv1.Service{Spec: spec}); warning != "" {
+		p.warn("service %s: %s", s.Name, warning)
+	}
 	from, to := canonical(old), canonical(spec)
 	s.Action = Update
 	s.Fields = append(s.Fields, diff(from, to, false)...)

@@ -94,8 +94,12 @@ func dataWarnings(old, s *swarmv1.Service) []string {
 				"what replicas have written on other nodes stays there", m.Name))
 		}
 	}
+	if warning := localvolume.SecondWriterWarning(old, s); warning != "" {
+		all = append(all, warning)
+	}
 	if volume := localvolume.NewlyShared(old, s); volume != "" && !shares {
 		all = append(all, fmt.Sprintf("several replicas now use the local volume %s: the first stays with its data, "+
+			"those on its node write to the same files, which damages a database, "+
 			"and those on other nodes get separate volumes without it; "+
 			"for a volume for each replica, put {{.Task.Slot}} into the name", volume))
 	}

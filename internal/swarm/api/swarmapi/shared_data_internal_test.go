@@ -1,13 +1,14 @@
 package swarmapi
 
 import (
+	"strings"
 	"testing"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
-func TestDataWarnings_withSharedDataAreOnlyAboutEarlierCopies(t *testing.T) {
+func TestDataWarnings_withSharedDataAreAboutASecondWriterAndEarlierCopies(t *testing.T) {
 	service := func(replicas uint64, shares string) *swarmv1.Service {
 		container := &swarmv1.ContainerSpec{Mounts: []*swarmv1.Mount{{Type: swarmv1.Mount_VOLUME, Source: "data"}}}
 		return &swarmv1.Service{Spec: &swarmv1.ServiceSpec{
@@ -17,8 +18,11 @@ func TestDataWarnings_withSharedDataAreOnlyAboutEarlierCopies(t *testing.T) {
 		}}
 	}
 	one, three := service(1, "true"), service(3, "true")
-	if got := append(dataWarnings(one, three), dataWarnings(three, one)...); len(got) > 0 {
-		t.Errorf("scaling warns: %q", got)
+	if got := dataWarnings(one, three); len(got) != 1 || !strings.Contains(got[0], "the same files in data") {
+		t.Errorf("a second writer warns %q, want one warning about the same files", got)
+	}
+	if got := append(dataWarnings(three, service(4, "true")), dataWarnings(three, one)...); len(got) > 0 {
+		t.Errorf("other scaling warns: %q", got)
 	}
 	if got := dataWarnings(service(3, "false"), three); len(got) != 1 {
 		t.Errorf("a new label warns %q, want one warning", got)

@@ -226,6 +226,16 @@ func NewlyShared(old, s *swarmv1.Service) string {
 	return ""
 }
 
+// SecondWriterWarning returns a warning if an update from old to s lets further replicas write to the files that one
+// replica had for itself, or else "". That is right for uploads and wrong for a database, and only the user can tell which it is.
+func SecondWriterWarning(old, s *swarmv1.Service) string {
+	volume := NewlyShared(old, s)
+	if volume == "" || !skeplabel.SharesData(s.GetSpec().GetAnnotations()) {
+		return ""
+	}
+	return "several replicas will write to the same files in " + volume + "; that damages a database, which must keep one replica"
+}
+
 // IsWritableBind reports whether a mount is a writable bind mount that may hold data.
 func IsWritableBind(m *swarmv1.Mount) bool { return isDataBind(m) && !m.GetReadonly() }
 
