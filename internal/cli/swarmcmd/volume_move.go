@@ -133,6 +133,9 @@ func (m *volumeMove) run(ctx context.Context) error {
 			m.name, moved.LastMove.From, moved.LastMove.Error)))
 	}
 	m.printResult(moved.LastMove, started.Volumes)
+	if moved.Standby != nil {
+		fmt.Fprintln(m.out, "Keep the older copy until skep volume ls shows the new standby: it may be the only other copy until then.")
+	}
 	if m.stack != "" {
 		return nil // the stack's other data follows
 	}

@@ -78,6 +78,10 @@ Copying 100%  120B of 120B
 Moved db, wal to n2.
 The older copy stays on n1. To remove it: docker volume rm n1/db n1/wal
 `},
+		"with a standby": {
+			script: []string{started, `200 {"LastMove":{"ID":"m"},"Standby":{}}`},
+			out:    "Keep the older copy until skep volume ls shows the new standby",
+		},
 		"from an odd hostname": {script: []string{started, ended("m", "a;b", "")}, out: "rm id1/db id1/wal\n"},
 		"undone":               {script: []string{started, ended("m", "n1", "disk full")}, err: "stays on n1: disk full"},
 		"overtaken":            {script: []string{started, ended("other", "n1", "")}, err: "no longer known"},
