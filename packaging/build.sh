@@ -36,6 +36,8 @@ build() {
 	esac
 }
 
+# Only committed files: the tutorial puts a password into examples/shop.
+git -c tar.umask=022 archive HEAD examples | tar -xp -C "$built"
 go run ./cmd/skep-docs man "$built/man"
 gzip -9n "$built"/man/*
 go run ./cmd/skep completion bash >"$built/skep.bash"

@@ -37,10 +37,13 @@ contents:
   - {src: "${BUILT}/man/*.gz", dst: /usr/share/man/man8/, expand: true}
   - {src: packaging/grafana/skep.json, dst: /usr/share/skep/grafana/skep.json}
   - {src: packaging/prometheus/alerts.yaml, dst: /usr/share/skep/prometheus/alerts.yaml}
-  - {src: docs, dst: /usr/share/doc/skep, type: tree}
+  # These four lie as they do in the source tree, so that the links between them work.
+  - {src: docs, dst: /usr/share/doc/skep/docs, type: tree}
+  - {src: "${BUILT}/examples", dst: /usr/share/doc/skep/examples, type: tree, expand: true}
+  - {src: CHANGELOG.md, dst: /usr/share/doc/skep/CHANGELOG.md}
+  - {src: SECURITY.md, dst: /usr/share/doc/skep/SECURITY.md}
   - {src: LICENSE, dst: /usr/share/doc/skep/copyright}
   - {src: "${BUILT}/THIRD-PARTY-LICENSES", dst: /usr/share/doc/skep/THIRD-PARTY-LICENSES, expand: true}
-  - {src: CHANGELOG.md, dst: /usr/share/doc/skep/changelog}
 
 scripts:
   preinstall: packaging/scripts/preinstall.sh

@@ -152,6 +152,12 @@ check_install() {
 	done
 	# The package has the pages that its units name.
 	run 1 "grep -ho '/usr/share/doc/skep/.*' /usr/lib/systemd/system/skep* | xargs ls"
+	# It also has the files that its pages link to.
+	find "$work/1/root/usr/share/doc/skep" -name '*.md' | while read -r page; do
+		for target in $(grep -o ']([^):#]\+[)#]' "$page" | tr -d ']()#'); do
+			[ -e "${page%/*}/$target" ] || fail "${page#*/root} links to $target, which the package lacks"
+		done
+	done
 }
 
 # is_closed fails unless the firewall of n1 drops the laptop's connections to a port that n2 can reach.

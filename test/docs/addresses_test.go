@@ -11,7 +11,7 @@ import (
 )
 
 // pageAddress matches the address of a page in the source tree or in the package, with an optional heading.
-var pageAddress = regexp.MustCompile(`(?:[^\w-]docs|/doc/skep)/([\w/-]+\.md)(?:#([\w-]+))?`)
+var pageAddress = regexp.MustCompile(`[^\w-]docs/([\w/-]+\.md)(?:#([\w-]+))?`)
 
 // Messages, alerts, units, the UI and comments name pages of the manual.
 func TestAddresses_inTheSourceLeadToPages(t *testing.T) {
