@@ -51,13 +51,13 @@ check: ## formatting, linters, go mod tidy, generated docs
 	@go run ./cmd/skep-docs labels | diff docs/reference/labels.md - || { echo "docs/reference/labels.md is out of date: run make docs"; exit 1; }
 	@go run ./cmd/skep-docs compose | diff docs/reference/compose-keys.md - || { echo "docs/reference/compose-keys.md is out of date: run make docs"; exit 1; }
 
-# A test that lacks root, a program or a commit fails here, instead of being skipped. The tests
-# on a line with --jobs leave a processor idle for most of their time.
+# A test that lacks root, a program or a commit fails here, instead of being skipped. On a line with
+# --jobs, the tests on real engines mostly wait, so other work uses the processors meanwhile.
 ci: export SKEP_TEST_STRICT = 1
 ci: setup-tests setup-clients ## all that must pass before a change lands; needs root, Debian and a full clone
 	$(MAKE) test ENGINE=$(OLDEST_ENGINE)
-	$(MAKE) ENGINE=newest --keep-going --jobs=2 --output-sync test-outages check check-release
-	$(MAKE) ENGINE=newest --keep-going test-race test-simulation test-latest test-integration
+	$(MAKE) ENGINE=newest --keep-going --jobs=2 --output-sync test-outages check check-release test-race test-simulation
+	$(MAKE) ENGINE=newest --keep-going test-latest test-integration
 	$(MAKE) ENGINE=newest --keep-going --jobs=2 --output-sync test-clients test-oldest test-tools
 	$(MAKE) ENGINE=newest test-chaos durations
 
