@@ -90,9 +90,10 @@ help: ## this list
 
 ## The parts of make test
 
-# Many tests wait, so there are more packages at a time than a small machine has processors.
+# Many tests wait, so there are more packages at a time than a small machine has processors. The package that
+# waits longest starts first.
 test-unit: setup-journeys build ## skep's unit tests, with fewer random cases; Go repeats only those that a change affects
-	@$(GOTEST) -short -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(PRODUCT)
+	@$(GOTEST) -short -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) ./internal/swarm/node $(PRODUCT)
 
 # A test is a journey if its name begins with this.
 JOURNEY = TestJourney_
@@ -107,7 +108,7 @@ test-journeys: setup-journeys build ## containers, services, ports, a Compose fi
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
 	  GOTOOLCHAIN=$$(GOTOOLCHAIN=go1.27.4 go version >/dev/null 2>&1 && echo go1.27.4 || echo local)
 test-race: setup-tests build ## all unit tests, of the benchmarks too, with all cases, under the race detector of Go 1.27
-	@$(RACE) $(GOTEST) -race -p 3 $$(go list $(UNIT) | grep -vE '/(simulation|testing/arch)$$')
+	@$(RACE) $(GOTEST) -race -p 3 $$(go list ./internal/swarm/node $(UNIT) | grep -vE '/(simulation|testing/arch)$$')
 	@$(RACE) $(GOTEST)-simulation -race -short $(SIMULATION)
 
 test-simulation: $(OVERLAY) ## simulated swarms under random faults
