@@ -84,15 +84,18 @@ type bench struct {
 // The first machines are the managers.
 const machines, managers = 5, 3
 
+func labConfig() labswarm.Config {
+	return labswarm.Config{
+		Managers: managers, Workers: machines - managers, Hello: true,
+		DaemonEnv: []string{"DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1"}, // like the lab's engines
+	}
+}
+
 func (b *bench) run(ctx context.Context) error {
 	if err := b.complete(); err != nil {
 		return err
 	}
-	cfg := labswarm.Config{
-		Managers: managers, Workers: machines - managers, Hello: true,
-		DaemonEnv: []string{"DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1"}, // like the lab's engines
-	}
-	return labswarm.RunMachines(ctx, b.Env, cfg, func(ctx context.Context, s *labswarm.Swarm) error {
+	return labswarm.RunMachines(ctx, b.Env, labConfig(), func(ctx context.Context, s *labswarm.Swarm) error {
 		b.swarm = s
 		if err := b.warmUp(ctx, 100); err != nil { // the first use of a virtual machine's memory takes longer
 			return err

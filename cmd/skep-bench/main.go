@@ -42,6 +42,7 @@ type command struct {
 func commands() []command {
 	return []command{
 		{"services", services.New, "services on real engines, beside Docker's swarm mode and Nomad"},
+		{"detection", services.NewDetection, "what it costs to notice a lost machine quickly"},
 		{"update", update.New, "the downtime in an update to an image that is slow to pull"},
 		{"deploy", deploy.New, "skep deploy of an unchanged stack, beside docker stack deploy"},
 		{"images", images.New, "copying an image to other nodes without a registry"},
