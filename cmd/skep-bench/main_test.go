@@ -17,7 +17,7 @@ func TestParse_acceptsAllCommandLinesOfTheManual(t *testing.T) {
 	}
 	shown := map[string]bool{}
 	for _, line := range regexp.MustCompile("skep-bench ([a-z]+)([^`#\n]*)").FindAllStringSubmatch(string(page), -1) {
-		name, args := line[1], strings.Fields(strings.ReplaceAll(line[2], "$OLD", os.Args[0]))
+		name, args := line[1], strings.Fields(line[2])
 		shown[name] = true
 		if _, err := parse(name, args, new(scenario.Env), io.Discard); err != nil {
 			t.Errorf("%s: %v", line[0], err)
