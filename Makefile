@@ -199,7 +199,7 @@ test-machines: setup ## the package on virtual machines with Debian's kernel; ne
 	ARCHS=amd64 packaging/build.sh bin/machines
 	packaging/machines/test.sh bin/machines $(JOURNEYS)
 
-release: ## packages, archives of the client and checksums of a tag, in bin/release: TAG=v0.4.0
+release: ## packages, archives of the client and checksums of a tag, in bin/release: TAG=v0.5.0
 	packaging/release.sh "$(TAG)" bin/release
 
 ## Installing; the targets above do that by themselves

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Builds all files of a release from a tag, whatever the working tree contains:
 #
-#   packaging/release.sh v0.4.0 bin/release
+#   packaging/release.sh v0.5.0 bin/release
 #
 # The directory must be missing or empty. It gets all files or none.
 set -eu
