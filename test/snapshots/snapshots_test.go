@@ -17,7 +17,8 @@ import (
 
 func TestSnapshots_bringEverythingBack(t *testing.T) {
 	saveAndLoseEverything(t, sftp(t, debianRestic(t)), refusesBadRepositories, returnsDataAndRelease, rehearses,
-		limitsDeployers, needsOnlyResticAndTar, survivesKilledRestore, reportsDownHome, survivesKilledUpload)
+		limitsDeployers, needsOnlyResticAndTar, survivesKilledRestore, reportsDownHome, survivesKilledUpload,
+		reportsDamageUntilItIsRepaired)
 }
 
 func TestSnapshots_workWithEachResticAndStorage(t *testing.T) {
@@ -36,7 +37,9 @@ func saveAndLoseEverything(t *testing.T, st storage, steps ...func(*swarm)) {
 	saved := false
 	t.Run("production", func(t *testing.T) {
 		s := newProduction(t, st)
-		s.snapshot("n2", "setup $LOGIN $REPO "+rarely)
+		s.In("n1", "mkdir /srv/legacy && docker stack deploy --resolve-image never -c legacy/stack.yaml legacy")
+		s.Until(tiny("legacy", "write /path/row path-saved"))
+		s.wantNo(s.snapshot("n2", "setup $LOGIN $REPO "+rarely), "Warning")
 		for _, step := range steps {
 			step(s)
 		}
@@ -58,10 +61,11 @@ func restoresOnNewMachines(t *testing.T, st storage) {
 	s.want(s.Run("docker node ls"), "new-n3")
 	before := s.Run(st.fingerprint)
 
-	s.snapshot("n3", "restore -y --all $LOGIN --from $REPO")
+	s.want(s.snapshot("n3", "restore -y --all $LOGIN --from $REPO"), `not from this swarm, but from the swarm \w+ \(on n1, n2 and n3\)`)
 	s.wantShop("shop", "1")
 	s.wantNo(s.Run(tiny("shop", "list /cache")), "row")
-	s.want(s.Run("docker stack ls --format {{.Name}}"), "^blog\nshop\n$")
+	s.want(s.Run("docker stack ls --format {{.Name}}"), "^blog\nlegacy\nshop\n$")
+	s.want(s.Run(tiny("legacy", "cat /path/row")), "path-saved")
 	s.want(s.Run("docker service inspect shop_web shop_invoices"), `"PublishedPort": 8080`, "traefik.http", "skep.schedule")
 
 	s.record("cd shop && RELEASE=4 TOKEN=token-4 $SKEP deploy")
@@ -76,6 +80,37 @@ func restoresOnNewMachines(t *testing.T, st storage) {
 		t.Errorf("the repository has changed from %s to %s", before, after)
 	}
 	hidesCredentials(s)
+	sharesTheRepository(s)
+	restoresVersion1(s)
+}
+
+// sharesTheRepository lets the new swarm save to the repository of the former one, which has a stack of each name too.
+func sharesTheRepository(s *swarm) {
+	s.Run("docker stack rm shop legacy")
+	s.Run("docker service create -d --name blog_agent -l com.docker.stack.namespace=blog --mode global --mount src=blog_state,dst=/state " +
+		"tiny:1 tiny show /state/row")
+	s.want(s.snapshot("n2", "setup $LOGIN $REPO "+rarely),
+		`Warning: this repository has the snapshots of the swarm \w+ \(on n1, n2 and n3\)`, "Warning: the snapshot lacks blog_state")
+	s.Until("$SKEP doctor | grep 'The last snapshot of stack blog lacks blog_state'")
+	s.Run("docker service update -d --label-add skep.snapshot-skip=/state blog_agent")
+	s.wantNo(s.snapshot("n2", "create blog"), "Warning")
+	s.Until("$SKEP doctor --json >report; grep -q Findings report && ! grep 'lacks blog_state' report")
+
+	plan := s.snapshot("n2", "restore --dry-run --all")
+	s.want(plan, "blog_agent", "To restore those, add --swarm")
+	s.wantNo(plan, "Stack shop|not from this swarm")
+	former := regexp.MustCompile(`--swarm \w+`).FindString(plan)
+	s.want(s.snapshot("n2", "restore --dry-run --all "+former), "Stack shop", "remove service blog_agent", "not from this swarm")
+}
+
+// restoresVersion1 restores from a repository that commit e67d1ba1 has written. That file must never change.
+func restoresVersion1(s *swarm) {
+	s.Run("mkdir version1 && tar -xzf version1.tar.gz -C version1 && echo version1 >version1.password")
+	s.snapshot("n1", "restore -y --password-file version1.password --from $PWD/version1 notes")
+	s.want(s.Run("$SKEP volume export notes_data | tar -xO"), "a row in the volume")
+	s.want(s.Run("$SKEP volume export /srv/notes | tar -xO"), "a row in the directory")
+	s.want(s.Run("docker image inspect -f {{.Config.Env}} notes:1"), "BUILT=here")
+	s.want(s.Run("docker service inspect notes_app"), "notes_token", "notes_settings")
 }
 
 // refusesBadRepositories leaves the settings as they are, which later steps rely on.

@@ -118,6 +118,9 @@ func printDiagnosis(out io.Writer, r doctor.Report) error {
 		if last := r.Snapshots[stack].Time; !last.IsZero() {
 			age = strings.ToLower(units.HumanDuration(time.Since(last))) + " ago"
 		}
+		if len(r.Snapshots[stack].Gaps) > 0 {
+			age += ", incomplete"
+		}
 		fmt.Fprintf(table, "%s\t%s\n", stack, age)
 	}
 	if err := table.Flush(); err != nil {

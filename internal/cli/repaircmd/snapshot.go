@@ -31,8 +31,20 @@ func newSnapshotCommand() *cobra.Command {
 		Use: "create [flags] [STACK...]", Short: "Save stacks now", Example: "  skep snapshot create shop",
 		Long: "Save stacks now. Without STACK, save all stacks and the swarm's state.",
 	}, createSnapshots)
-	cmd.AddCommand(newSnapshotSetupCommand(), create, newSnapshotListCommand(), newSnapshotRestoreCommand())
+	check := command.WithClient(&cobra.Command{
+		Use: "check [flags]", Short: "Read all data in the repository", Args: cobra.NoArgs, Example: "  skep snapshot check",
+		Long: `Read all data in the repository, and report any damage. The daily checks read a large repository only in part.
+
+After a repair, this ends the fault about the damage. No snapshot can be saved while it runs.`,
+	}, checkRepository)
+	cmd.AddCommand(newSnapshotSetupCommand(), create, newSnapshotListCommand(), newSnapshotRestoreCommand(), check)
 	return cmd
+}
+
+func checkRepository(cmd *cobra.Command, api *skepclient.Client, _ []string) error {
+	out := volumetext.NewProgress(cmd.OutOrStdout())
+	_, err := api.PostSnapshots(cmd.Context(), snapshot.CheckPath, snapshot.CheckRequest{}, out.ShowEvent)
+	return err
 }
 
 func createSnapshots(cmd *cobra.Command, api *skepclient.Client, stacks []string) error {
@@ -97,21 +109,36 @@ func newSnapshotListCommand() *cobra.Command {
 		if asJSON, _ := cmd.Flags().GetBool("json"); asJSON {
 			return command.PrintJSON(cmd, command.NonNil(found.Snapshots))
 		}
-		row := "%s\t%s\t%s\t%[4]s\n"
-		if slices.ContainsFunc(found.Snapshots, func(s snapshot.Summary) bool { return s.Swarm != found.Snapshots[0].Swarm }) {
-			row = "%s\t%s\t%s\t%s\t%s\n"
-		}
-		table := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 3, ' ', 0)
-		fmt.Fprintf(table, row, "ID", "STACK", "TIME", "SIZE", "SWARM")
-		for _, s := range found.Snapshots {
-			fmt.Fprintf(table, row, words.Printable(s.ID), words.Printable(s.Stack), s.Time.Local().Format("2006-01-02 15:04:05 MST"),
-				volumetext.Size(s.Size), words.Printable(s.Swarm))
-		}
-		return table.Flush()
+		return printSnapshots(cmd.OutOrStdout(), found.Snapshots, found.Swarm)
 	})
 	cmd.Flags().String("from", "", fromUsage)
 	cmd.Flags().Bool("json", false, "print a JSON array")
 	return withCredentials(cmd)
+}
+
+// printSnapshots prints a table. It has a column for the swarm if some snapshot is not from ownSwarm.
+func printSnapshots(to io.Writer, all []snapshot.Summary, ownSwarm string) error {
+	row := "%s\t%s\t%s\t%[4]s\n"
+	if slices.ContainsFunc(all, func(s snapshot.Summary) bool { return s.Swarm != cmp.Or(ownSwarm, all[0].Swarm) }) {
+		row = "%s\t%s\t%s\t%s\t%s\n"
+	}
+	table := tabwriter.NewWriter(to, 0, 0, 3, ' ', 0)
+	fmt.Fprintf(table, row, "ID", "STACK", "TIME", "SIZE", "SWARM")
+	for _, s := range all {
+		size := volumetext.Size(s.Size)
+		if s.Incomplete {
+			size += " (incomplete)"
+		}
+		swarm := s.Swarm
+		if s.Swarm == ownSwarm {
+			swarm += " (this one)"
+		} else if len(s.Managers) > 0 {
+			swarm += " (on " + words.List(words.First(s.Managers, 3)) + ")"
+		}
+		fmt.Fprintf(table, row, words.Printable(s.ID), words.Printable(s.Stack), s.Time.Local().Format("2006-01-02 15:04:05 MST"),
+			size, words.Printable(swarm))
+	}
+	return table.Flush()
 }
 
 type snapshotRestoreFlags struct {
@@ -125,12 +152,16 @@ func newSnapshotRestoreCommand() *cobra.Command {
 		Use: "restore [flags] [STACK...|ID...]", Short: "Return stacks and their data to snapshots: plan, apply, and wait",
 		Long: `Return stacks to snapshots: their data, services, secrets and configs.
 
-Name a STACK to get its newest snapshot, or give an ID from skep snapshot ls. The command
-shows its plan and asks. The data that it replaces stays on its node as an older copy.`,
+Name a STACK to get the newest snapshot that this swarm has made of it, or give an ID from
+skep snapshot ls. On new machines, a name means the snapshot of the swarm that has one.
+
+The command shows its plan, and asks if it has a terminal. The data that it replaces stays
+on its node as an older copy.`,
 		Example: "  skep snapshot restore --all --ssh-key backup.key --from sftp:backup@vault.example.com:skep",
 	}, f.run)
 	cmd.Flags().String("from", "", fromUsage)
 	cmd.Flags().BoolVar(&f.request.All, "all", false, "restore all stacks that existed at the time of the newest snapshot")
+	cmd.Flags().StringVar(&f.request.Swarm, "swarm", "", "take the snapshots of the swarm with this `ID`, as skep snapshot ls shows it")
 	cmd.Flags().StringVar(&f.request.As, "as", "", "rehearse in an isolated stack with this `NAME`, and leave the original alone")
 	cmd.Flags().StringVar(&f.request.Node, "node", "", "the hostname or ID of the `NODE` that gets all data")
 	cmd.Flags().BoolVar(&f.request.DryRun, "dry-run", false, "only show the plan")
@@ -145,6 +176,8 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 		return command.Usagef("give either --all, or stacks or IDs that skep snapshot ls shows")
 	case cmd.Flags().Changed("as") && (f.request.As == "" || len(args) != 1): // an unset variable must not restore the original
 		return command.Usagef("--as needs a name, and one stack or ID")
+	case cmd.Flags().Changed("swarm") && f.request.Swarm == "":
+		return command.Usagef("--swarm needs the ID of a swarm")
 	case f.config.Timeout <= 0:
 		return command.Usagef("--timeout must be more than 0")
 	}
@@ -158,6 +191,9 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 	planned, err := api.PostSnapshots(cmd.Context(), snapshot.RestorePath, dryRun, out.ShowEvent)
 	if err != nil {
 		return err
+	}
+	if slices.ContainsFunc(planned.Snapshots, func(s snapshot.Summary) bool { return !strings.HasPrefix(s.Swarm, f.request.Swarm) }) {
+		return errors.New("--swarm needs skep 0.5.0 or later on the manager; give the IDs of the snapshots instead")
 	}
 	for _, line := range planned.Plan {
 		fmt.Fprintln(cmd.OutOrStdout(), words.Printable(line))

@@ -34,8 +34,10 @@ type Client struct {
 // Snapshot is one of restic's snapshots.
 type Snapshot struct {
 	ID, Hostname string
-	Time         time.Time
-	Paths, Tags  []string
+	// Tree is the hash of its content.
+	Tree        string
+	Time        time.Time
+	Paths, Tags []string
 }
 
 // Run runs a command that may take any time.
@@ -72,6 +74,17 @@ func (c *Client) Snapshots(ctx context.Context) (all []Snapshot, _ error) {
 	out, err := c.Ask(ctx, "snapshots", "--json", "--no-lock")
 	err = cmp.Or(err, json.Unmarshal(out, &all))
 	return all, err
+}
+
+// DamageError is the error of a check that has found damaged or missing data. Its text is restic's.
+type DamageError string
+
+func (e DamageError) Error() string { return string(e) }
+
+// Check checks the structure of the repository, and reads one sample of its data. The samples from 1 to total together
+// have all data.
+func (c *Client) Check(ctx context.Context, sample, total int) error {
+	return c.Run(ctx, "check", fmt.Sprintf("--read-data-subset=%d/%d", sample, total))
 }
 
 // Dump writes the file of a snapshot. It does not write to the repository.

@@ -94,6 +94,12 @@ func oneLine(text string) string {
 	return words.Printable(strings.ToValidUTF8(text[max(0, len(text)-maxError):], ""))
 }
 
+// firstLine returns the beginning of a text. After a failed check, that has the first damage, and the end only advice.
+func firstLine(text string) string {
+	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
+	return oneLine(words.Shorten(line, maxError/2))
+}
+
 // explain returns the error for a failed run. Before release 0.17, restic has the same exit status for all failures.
 func (m *messages) explain(err error) error {
 	_, holder, isLocked := strings.Cut(m.text, "repository is already locked ")
@@ -111,6 +117,8 @@ func (m *messages) explain(err error) error {
 		return errors.New("the SSH key of the server has changed; if that is right, set the repository up again")
 	case strings.Contains(m.text, `Write: sftp: "Failure"`): // OpenSSH has no status for a full disk
 		return errors.New("the SFTP server cannot write to the repository; check whether its disk or its quota is full")
+	case hasExited && strings.Contains(m.text, "repository contains errors"):
+		return DamageError("restic: " + firstLine(m.text))
 	case hasExited && m.text != "":
 		return errors.New("restic: " + oneLine(m.text))
 	}

@@ -15,17 +15,43 @@ import (
 	"github.com/skep/skep/internal/multiengine/state"
 )
 
-// Unpublished returns the IDs of the image that a reference means, unless that is known to be in a registry. A name
-// that only workers have means no image.
-func (im *Images) Unpublished(ctx context.Context, name string) []string {
+// Unpublished says what a backup must do about an image.
+type Unpublished struct {
+	// IsInRegistry is set if empty machines can pull the image. The other fields are zero then.
+	IsInRegistry bool
+	// ID is that of the image, if a manager has accepted one. CanSave is set if an engine can export it now.
+	ID      string
+	CanSave bool
+	// Worker is a node with an image of that name which no manager has accepted, or empty.
+	Worker string
+}
+
+// FindUnpublished resolves a reference for a backup. It also returns all IDs of an image that must be saved.
+//
+// An image that only workers have is never saved, because a restore would bring it to other nodes. It counts as in a
+// registry only if each of these workers has pulled it.
+func (im *Images) FindUnpublished(ctx context.Context, name string) (Unpublished, []string) {
 	now := im.Resolve(ctx, name)
-	if now.Digest == "" {
-		return now.IDs
+	ref := parseImageRef(name)
+	ids := now.IDs
+	switch {
+	case strings.Contains(name, "@"):
+		ids = im.buildsOf(ctx, ref)
+	case now.Digest != "":
+		ids = nil
+	case len(ids) == 0:
+		holders := im.holders(ref)
+		for _, h := range holders {
+			if !im.wasPulled(ctx, ref, h) {
+				return Unpublished{Worker: h.Name()}, nil
+			}
+		}
+		return Unpublished{IsInRegistry: len(holders) > 0}, nil
 	}
-	if strings.Contains(name, "@") {
-		return im.buildsOf(ctx, parseImageRef(name))
+	if len(ids) == 0 {
+		return Unpublished{IsInRegistry: true}, nil
 	}
-	return nil
+	return Unpublished{ID: ids[0], CanSave: im.CanSave(Pin{Name: name, IDs: ids})}, ids
 }
 
 // holdersOfPin returns the answering engines that can export a pinned image, trusted ones first.

@@ -16,18 +16,23 @@ import (
 	"github.com/skep/skep/internal/testing/enginetest"
 )
 
-func TestUnpublished_omitsPulledImagesAndNamesOfWorkers(t *testing.T) {
+func TestFindUnpublished_savesOnlyAcceptedImages_andNamesTheWorkerOfOthers(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
 	pinned := "pulled@" + forged.ID()
 	engines[0].AddImage(named(app, "app:1"))
 	engines[0].AddImage(enginetest.Image{ID: at.Image{}.ID(), Tags: []string{"pulled:1"}, Digests: []string{pinned}})
 	engines[1].AddImage(named(app, "claimed:1"))
+	engines[1].AddImage(enginetest.Image{ID: forged.ID(), Tags: []string{"theirs:1"}, Digests: []string{"theirs@" + forged.ID()}})
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
-	for name, want := range map[string][]string{
-		"app:1": {app.ID()}, app.ID()[7:19]: {app.ID()}, "pulled:1": nil, pinned: nil, "claimed:1": nil,
+	saved := images.Unpublished{ID: app.ID(), CanSave: true}
+	inRegistry := images.Unpublished{IsInRegistry: true}
+	for name, want := range map[string]images.Unpublished{
+		"app:1": saved, app.ID()[7:19]: saved, "pulled:1": inRegistry, pinned: inRegistry, "theirs:1": inRegistry,
+		"claimed:1": {Worker: "n2"}, "nowhere:1": {},
 	} {
-		if got := c.Images.Unpublished(t.Context(), name); !slices.Equal(got, want) {
-			t.Errorf("%s: got %v, want %v", name, got, want)
+		got, ids := c.Images.FindUnpublished(t.Context(), name)
+		if got != want || slices.Contains(ids, app.ID()) != (want == saved) {
+			t.Errorf("%s: got %+v and %v, want %+v", name, got, ids, want)
 		}
 	}
 }

@@ -53,7 +53,7 @@ type SwarmFacts struct {
 	Examiner   string    // hostname
 	LastBackup time.Time // zero for none
 	Snapshots  snapshot.Overview
-	Unsaved    []string // the owner of each volume that gets no snapshots
+	Unsaved    []string // the stacks and services with data that gets no snapshots
 	// Unsigned has the names of the nodes that have waited for a certificate for longer than signTime.
 	Unsigned    []string
 	ExternalCAs []string // URLs

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -8,17 +9,30 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 )
 
 // overdue is how long after its time scheduled work counts as missed, although it has not failed.
 const overdue = 3 * time.Hour
 
-// isUnsaved reports whether the data of a service gets no snapshots, although it has not opted out.
-func (w *SwarmFacts) isUnsaved(s *swarmv1.Service) bool {
-	labels := s.GetSpec().GetAnnotations().GetLabels()
-	return !snapshot.OptsOut(labels) && (w.Snapshots.Schedule == "" || labels[swarmv1.LabelStack] == "")
+// unsavedOwners returns the stacks and services that write data which gets no snapshots, although they have not opted out.
+// Once snapshots are set up, those are only services outside of stacks.
+func unsavedOwners(v *store.View, isSetUp bool) []string {
+	var owners []string
+	for s := range v.Services.All() {
+		isInStack := s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack] != ""
+		if isSetUp && isInStack {
+			continue
+		}
+		if slices.ContainsFunc(snapshot.UsesOf(s), snapshot.Use.NeedsSaving) {
+			owners = append(owners, ownerOf(s))
+		}
+	}
+	slices.Sort(owners)
+	return slices.Compact(owners)
 }
 
 func (d *diagnosis) checkSnapshots() {
@@ -30,18 +44,42 @@ func (d *diagnosis) checkSnapshots() {
 			lacking = append(lacking, m.Hostname)
 		}
 	}
+	if o.Schedule == "" {
+		d.adviseSetup(lacking)
+		return
+	}
+	d.checkSchedule(o)
+	d.checkGaps(o)
+	for _, name := range lacking {
+		d.fault(finding.Snapshot, name, "restic is missing on "+name+".", "Install it there: any manager may have to save snapshots.")
+	}
+	for _, owner := range d.Swarm.Unsaved {
+		d.faultOf(printable("data of "+owner), finding.Snapshot, "", printable("No snapshot has the data of "+owner+": only stacks are saved."),
+			printable("Deploy it in a stack. To do without snapshots of it, run docker service update --label-add "+
+				skeplabel.Snapshot+"=false "+strings.TrimPrefix(owner, "service ")+"."))
+	}
+}
+
+// adviseSetup adds a note if the swarm has data, but no snapshots. lacking has the managers without restic.
+func (d *diagnosis) adviseSetup(lacking []string) {
+	if len(d.Swarm.Unsaved) == 0 {
+		return
+	}
 	remedy := "Run skep snapshot setup REPOSITORY, which saves each stack daily."
-	if o.Schedule != "" {
-		remedy = "Only stacks are saved: use skep deploy, or skep volume export and the label skep.snapshot=false."
-		d.checkSchedule(o)
-		for _, name := range lacking {
-			d.fault(finding.Snapshot, name, "restic is missing on "+name+".", "Install it there: any manager may have to save snapshots.")
-		}
-	} else if len(lacking) > 0 {
+	if len(lacking) > 0 {
 		remedy = "Install restic on " + someOf(lacking) + ". " + remedy
 	}
-	if owners := slices.Compact(slices.Sorted(slices.Values(d.Swarm.Unsaved))); len(owners) > 0 {
-		d.note(finding.Snapshot, "", "No snapshot has the data of "+someOf(owners)+".", remedy)
+	d.note(finding.Snapshot, "", "No snapshot has the data of "+someOf(d.Swarm.Unsaved)+".", remedy)
+}
+
+// checkGaps adds a fault for all that the last snapshot of a stack lacks. Only a new snapshot ends such a fault.
+func (d *diagnosis) checkGaps(o snapshot.Overview) {
+	for _, stack := range slices.Sorted(maps.Keys(o.Stacks)) {
+		for _, g := range o.Stacks[stack].Gaps {
+			d.faultOf(printable(g.Name+" of stack "+stack), finding.Snapshot, "",
+				printable(fmt.Sprintf("The last snapshot of stack %s lacks %s: %s.", stack, g.Name, g.Reason)),
+				printable(g.Remedy+" Then run skep snapshot create "+stack+"."))
+		}
 	}
 }
 
@@ -69,7 +107,15 @@ func (d *diagnosis) checkSchedule(o snapshot.Overview) {
 		}
 	}
 	check("the swarm's state", o.Swarm, "", "") // its failure is the common one below
-	check("the upkeep", o.Upkeep, "The repository could not be pruned or checked", retry+".")
+	if o.Damage != "" {
+		cause := withError("The repository of the snapshots is damaged", snapshot.Status{Error: o.Damage})
+		d.faultOf("damage", finding.Snapshot, "", cause, snapshot.DamageRemedy)
+	}
+	if o.Damage != "" && o.Upkeep.Error == o.Damage { // the damage is the reason why the upkeep has failed
+		d.report.Included = append(d.report.Included, finding.Finding{Check: finding.Snapshot, Subject: "the upkeep"}.Key())
+	} else {
+		check("the upkeep", o.Upkeep, "The repository could not be pruned or checked", retry+".")
+	}
 	if len(failed) > 0 {
 		cause := withError("Snapshots fail for "+someOf(failed), o.Swarm)
 		d.faultOf("repository", finding.Snapshot, "", cause, retry+", or with skep snapshot create.")

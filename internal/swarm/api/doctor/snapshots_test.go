@@ -67,8 +67,8 @@ func TestExamine_checksSnapshots(t *testing.T) {
 		{name: "new stack", cause: saved(func(_ *swarm, r *snapshot.Record) { delete(r.Stacks, "b") }, 0),
 			notes: []string{"snapshot: no snapshot of stack b yet"}},
 		{name: "separate failures", cause: saved(func(_ *swarm, r *snapshot.Record) {
-			r.Stacks["b"], r.Upkeep.Error = snapshot.Status{Error: "n4 is down"}, "damaged."
-		}, 0), faults: []string{"snapshot: stack b has failed: n4 is down", "snapshot: checked: damaged"}},
+			r.Stacks["b"], r.Upkeep.Error = snapshot.Status{Error: "n4 is down"}, "locked."
+		}, 0), faults: []string{"snapshot: stack b has failed: n4 is down", "snapshot: checked: locked"}},
 		{name: "no repository", cause: saved(func(_ *swarm, r *snapshot.Record) {
 			r.Stacks, r.Swarm.Error = statuses{"a": {Error: "timeout 1"}, "b": {Error: "timeout 2"}}, "timeout 3"
 		}, 0), faults: []string{"snapshot: stack a, stack b and the swarm's state: timeout 3"}},
@@ -77,7 +77,16 @@ func TestExamine_checksSnapshots(t *testing.T) {
 		{name: "outside of stacks", cause: saved(func(s *swarm, _ *snapshot.Record) {
 			s.addWriter("db", nil)
 			s.addWriter("cache", map[string]string{skeplabel.Snapshot: "false"})
-		}, 0), notes: []string{"snapshot: the data of service db."}},
+		}, 0), faults: []string{"snapshot: the data of service db: only stacks are saved"}},
+		{name: "gap", cause: saved(func(_ *swarm, r *snapshot.Record) {
+			r.Stacks["b"] = snapshot.Status{Time: time.Now(), Gaps: []snapshot.Gap{{Name: "/srv/db", Reason: "each node has its own"}}}
+		}, 0), faults: []string{"snapshot: stack b lacks /srv/db: each node has its own"}},
+		{name: "damage", cause: saved(func(_ *swarm, r *snapshot.Record) {
+			r.Reading.Damage = "bad pack"
+			r.Upkeep.Error = "bad pack"
+		}, 0), faults: []string{"snapshot: is damaged: bad pack"}},
+		{name: "damage after a good sample", cause: saved(func(_ *swarm, r *snapshot.Record) { r.Reading.Damage = "bad pack" }, 0),
+			faults: []string{"snapshot: is damaged: bad pack"}},
 		{name: "not set up", cause: func(s *swarm) {
 			s.n(2).lacksRestic = true
 			s.addWriter("a_db", map[string]string{swarmv1.LabelStack: "a"})

@@ -70,6 +70,7 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 	view, now := s.View(), time.Now()
 	swarm.Consequences, swarm.Outages = map[string][]finding.Finding{}, map[string]bool{}
 	swarm.Snapshots = volumes.SnapshotOverview(view)
+	swarm.Unsaved = unsavedOwners(view, swarm.Snapshots.Schedule != "")
 	swarm.checkServices(view, now, swarm.checkVolumes(view, d.cfg.Volumes))
 	swarm.checkStandbys(view, now)
 	swarm.checkRoot(view, now)

@@ -144,14 +144,11 @@ func (w *SwarmFacts) checkStandbys(v *store.View, now time.Time) {
 	w.adviseCopies(v, users, all)
 }
 
-// adviseCopies adds a note for each owner that writes to data without a standby. It also fills w.Unsaved.
+// adviseCopies adds a note for each owner that writes to data without a standby.
 func (w *SwarmFacts) adviseCopies(v *store.View, users map[string][]*volumes.User, standbys map[string]*volumestatus.Standby) {
 	uncopied := map[string][]string{} // by owner
 	for r := range volumes.All(v) {
 		writer := slices.IndexFunc(users[r.Name], func(u *volumes.User) bool { return u.Mount.Bound && u.Mount.Writes })
-		if writer >= 0 && w.isUnsaved(users[r.Name][writer].Service) {
-			w.Unsaved = append(w.Unsaved, ownerOf(users[r.Name][writer].Service))
-		}
 		// Replicas with a volume each are taken to copy their data themselves.
 		if writer >= 0 && r.State == localvolume.Placed && standbys[r.Name] == nil && !users[r.Name][writer].Mount.PerSlot {
 			owner := ownerOf(users[r.Name][writer].Service)

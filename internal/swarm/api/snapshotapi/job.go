@@ -25,8 +25,10 @@ type job struct {
 	*Server
 	emit        func(snapshot.Event)
 	isScheduled bool
-	// settings and catalog are set by open. settings is nil if snapshots are not set up.
+	// settings, recorded and catalog are set by open. settings is nil if snapshots are not set up. recorded is older than
+	// the catalog's list.
 	settings *snapshot.Settings
+	recorded snapshot.Record
 	catalog  *catalog.Catalog
 	// result becomes the last event.
 	result snapshot.Event
@@ -100,6 +102,9 @@ func (j *job) open(ctx context.Context, from *restic.Repository) error {
 		return err
 	}
 	j.settings = snapshot.SettingsOf(view.Secrets.ByName(snapshot.SettingsName))
+	if j.settings != nil {
+		j.recorded = j.settings.RecordOf(view.Resources.ByName(snapshot.RecordName))
+	}
 	switch {
 	case from != nil && !access.UserOf(ctx).IsAdmin():
 		return access.Denied("only admins may read another repository")
@@ -120,6 +125,15 @@ func (j *job) open(ctx context.Context, from *restic.Repository) error {
 	return nil
 }
 
+// mayRead reports whether a snapshot exists for the user in ctx. The stacks of a deployer are those of this swarm: a stack
+// with the same name in another swarm has other owners.
+func (j *job) mayRead(ctx context.Context, e *catalog.Entry) bool {
+	if e.Swarm != j.catalog.Swarm {
+		return access.UserOf(ctx).IsAdmin()
+	}
+	return checkStacks(ctx, e.Stack) == nil
+}
+
 func (j *job) list(ctx context.Context, r snapshot.ListRequest) error {
 	if err := checkStacks(ctx, r.Stacks...); err != nil {
 		return err
@@ -127,8 +141,9 @@ func (j *job) list(ctx context.Context, r snapshot.ListRequest) error {
 	if err := j.open(ctx, r.From); err != nil {
 		return err
 	}
+	j.result.Swarm = j.catalog.Swarm
 	for _, e := range j.catalog.Entries {
-		if checkStacks(ctx, e.Stack) == nil && (len(r.Stacks) == 0 || slices.Contains(r.Stacks, e.Stack)) {
+		if j.mayRead(ctx, e) && (len(r.Stacks) == 0 || slices.Contains(r.Stacks, e.Stack)) {
 			j.result.Snapshots = append(j.result.Snapshots, e.Summary)
 		}
 	}

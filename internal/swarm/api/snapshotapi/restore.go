@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
@@ -45,13 +44,16 @@ func (j *job) restore(ctx context.Context, request snapshot.RestoreRequest) erro
 	if err := j.open(ctx, request.From); err != nil {
 		return err
 	}
-	manifests, err := j.choose(ctx, request)
+	view, err := j.view(ctx)
 	if err != nil {
 		return err
 	}
-	view, err := j.view(ctx)
+	manifests, err := j.choose(ctx, view, request)
+	if err != nil {
+		return err
+	}
 	var node *swarmv1.Node
-	if err == nil && request.Node != "" {
+	if request.Node != "" {
 		node, err = volumes.FindNode(view, request.Node)
 	}
 	if err != nil {
@@ -76,72 +78,6 @@ func (j *job) restore(ctx context.Context, request snapshot.RestoreRequest) erro
 		return fmt.Errorf("%w; nothing is lost, but the services stay stopped until you run %s", err, r.command)
 	}
 	return nil
-}
-
-// choose returns the manifests that a request means. To a deployer, the snapshots of other stacks do not exist.
-func (j *job) choose(ctx context.Context, r snapshot.RestoreRequest) (all []*catalog.Manifest, err error) {
-	j.catalog.Entries = slices.DeleteFunc(j.catalog.Entries, func(e *catalog.Entry) bool { return checkStacks(ctx, e.Stack) != nil })
-	if r.All {
-		if r.Snapshots, err = j.lastStacks(ctx); err != nil {
-			return nil, err
-		}
-	}
-	for _, ref := range r.Snapshots {
-		e := j.catalog.Find(ref)
-		if e == nil {
-			return nil, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("no snapshot has the ID or the stack %.80q; see skep snapshot ls", ref))
-		}
-		if slices.ContainsFunc(all, func(m *catalog.Manifest) bool { return m.Stack == e.Stack }) {
-			return nil, dockerapi.Invalid("the stack %s is named twice; the ID of a snapshot is enough", e.Stack)
-		}
-		if ref == e.Stack {
-			j.nameFormerSwarm(e)
-		}
-		m, err := j.catalog.Manifest(ctx, e)
-		if err := cmp.Or(checkStacks(ctx, cmp.Or(r.As, e.Stack)), err); err != nil {
-			return nil, err
-		}
-		all, j.result.Snapshots = append(all, m), append(j.result.Snapshots, e.Summary)
-	}
-	return all, nil
-}
-
-// nameFormerSwarm adds the last snapshot of another swarm to the plan, if it is of the same stack as the chosen one. After
-// the loss of all machines, the newest snapshot may be of a stack that was deployed anew, and is empty.
-func (j *job) nameFormerSwarm(chosen *catalog.Entry) {
-	for _, e := range slices.Backward(j.catalog.Entries) {
-		if e.Stack == chosen.Stack && e.Swarm != chosen.Swarm {
-			j.result.Plan = append(j.result.Plan, fmt.Sprintf("Another swarm has saved the stack %s too, last as %s at %s UTC. "+
-				"To restore that one, give its ID.", e.Stack, e.ID, e.Time.UTC().Format(time.DateTime)))
-			return
-		}
-	}
-}
-
-// lastStacks returns the saved stacks that existed at the time of the newest snapshot. The plan names the others.
-func (j *job) lastStacks(ctx context.Context) (stacks []string, _ error) {
-	entries := j.catalog.Entries
-	if len(entries) == 0 {
-		return nil, errdefs.ErrNotFound.WithMessage("the repository has no snapshot of a stack")
-	}
-	newest, err := j.catalog.Manifest(ctx, entries[len(entries)-1])
-	if err != nil {
-		return nil, err
-	}
-	for _, stack := range newest.Stacks {
-		if j.catalog.Find(stack) != nil {
-			stacks = append(stacks, stack)
-		} else if checkStacks(ctx, stack) == nil {
-			j.result.Plan = append(j.result.Plan, "Warning: the stack "+stack+" was never saved.")
-		}
-	}
-	for _, e := range entries {
-		if !slices.Contains(stacks, e.Stack) && j.catalog.Find(e.Stack) == e {
-			j.result.Plan = append(j.result.Plan, "Warning: the stack "+e.Stack+" is left out, because the swarm did not have it, or "+
-				"did not save it, at the time of the newest snapshot. To restore it, give its name.")
-		}
-	}
-	return stacks, nil
 }
 
 func commandOf(r snapshot.RestoreRequest, manifests []*catalog.Manifest) string {

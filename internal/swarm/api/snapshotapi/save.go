@@ -19,7 +19,6 @@ import (
 	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
 	"github.com/skep/skep/internal/swarm/api/snapshotapi/contents"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -27,53 +26,78 @@ import (
 	"github.com/skep/skep/internal/swarm/node/backup"
 )
 
-// saveStack saves a stack, and sets the ID, the time and the volumes of the result.
+// saveStack saves a stack, and sets the ID, the time, the volumes and the gaps of the result.
 func (j *job) saveStack(ctx context.Context, stack string, result *snapshot.Status) error {
 	view, err := j.view(ctx)
 	if err != nil {
 		return err
 	}
-	m, err := contents.Collect(view, stack)
+	directories := contents.Directories(view, stack)
+	for _, d := range directories {
+		j.examine(ctx, d)
+	}
+	c, err := contents.Collect(view, stack, directories)
 	if err != nil {
 		return err
 	}
-	for m.ID == "" || j.catalog.Find(m.ID) != nil {
+	m := c.Manifest
+	for m.ID == "" || j.catalog.ByID(m.ID) != nil {
 		m.ID = fmt.Sprintf("%08x", rand.Uint32())
 	}
 	m.Time = result.Time
-	for i, home := range m.Homes {
+	for i, source := range c.Sources {
+		home := source.Home
 		home.File = catalog.DataFile(m, i)
-		err := j.catalog.PutPart(ctx, home.File, func(ctx context.Context, to io.Writer) error { return j.export(ctx, view, m, home, to) })
+		err := j.catalog.PutPart(ctx, home.File, func(ctx context.Context, to io.Writer) error { return j.export(ctx, view, m, source, to) })
 		if err != nil {
 			return err
 		}
 		m.Size += home.Size
 		result.Volumes = append(result.Volumes, home.Volumes...)
 	}
-	if err := j.saveImages(ctx, m); err != nil {
+	if err := j.saveImages(ctx, c); err != nil {
 		return err
 	}
 	if err := j.catalog.PutManifest(ctx, m); err != nil {
 		return err
 	}
-	result.ID, result.Time, j.result.Snapshots = m.ID, m.Time, append(j.result.Snapshots, m.Summary)
-	j.say("Saved the stack %s as %s: %s of data.", stack, m.ID, units.BytesSize(float64(m.Size)))
-	if len(m.Homes) > 1 {
-		j.say("  Its data is on %d nodes, and each was saved at another moment.", len(m.Homes))
-	}
-	for _, name := range slices.Sorted(maps.Keys(m.Omitted)) {
-		j.say("  %s is not in it: %s.", name, m.Omitted[name])
-	}
+	result.ID = m.ID
+	result.Time = m.Time
+	result.Gaps = c.Gaps
+	j.result.Snapshots = append(j.result.Snapshots, m.Summary)
+	j.describe(c)
 	return nil
 }
 
-// export writes the data of a home. A user who asks for a snapshot expects the data of now, so only the schedule takes a
-// standby as the source.
-func (j *job) export(ctx context.Context, view *store.View, m *catalog.Manifest, home *catalog.Home, to io.Writer) error {
-	tokens := map[string]string{}
-	for _, name := range home.Volumes {
-		tokens[name] = volumes.Get(view, name).Token
+// examine asks the node of a directory what is at that path.
+func (j *job) examine(ctx context.Context, d *contents.Directory) {
+	d.Err = j.Engines.OnNode(ctx, d.Node.ID, func(ctx context.Context, n volumecopy.Node) error {
+		data, err := n.Inspect(ctx, d.Path)
+		d.Facts = localvolume.Facts{Exists: data.Exists, KeepsData: data.KeepsData, Token: data.Token}
+		return err
+	})
+}
+
+// describe says what a new snapshot has, and what it lacks.
+func (j *job) describe(c *contents.Collection) {
+	j.say("Saved the stack %s as %s: %s of data.", c.Stack, c.ID, units.BytesSize(float64(c.Size)))
+	if len(c.Homes) > 1 {
+		j.say("  Its data is on %d nodes, and each was saved at another moment.", len(c.Homes))
 	}
+	for _, name := range slices.Sorted(maps.Keys(c.Omitted)) {
+		if !slices.ContainsFunc(c.Gaps, func(g snapshot.Gap) bool { return g.Name == name }) {
+			j.say("  %s is not in it: %s.", name, c.Omitted[name])
+		}
+	}
+	for _, g := range c.Gaps {
+		j.say("Warning: the snapshot lacks %s: %s. %s", g.Name, g.Reason, g.Remedy)
+	}
+}
+
+// export writes the data of one node. A user who asks for a snapshot expects the data of now, so only the schedule takes a
+// standby as the source.
+func (j *job) export(ctx context.Context, view *store.View, m *catalog.Manifest, from *contents.Source, to io.Writer) error {
+	home, tokens := from.Home, from.Tokens
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var out *meter
@@ -89,7 +113,8 @@ func (j *job) export(ctx context.Context, view *store.View, m *catalog.Manifest,
 		return out
 	}
 	var err error
-	standby, previous := contents.SparingStandby(view, m.Stack, home, time.Now()), j.catalog.Find(m.Stack)
+	standby := contents.SparingStandby(view, m.Stack, home, time.Now())
+	previous := j.catalog.Newest(j.catalog.Swarm, m.Stack)
 	hasNews := standby != nil && (previous == nil || standby.Time.After(previous.Time))
 	if hasNews && j.isScheduled {
 		source = standby.Node
@@ -99,7 +124,7 @@ func (j *job) export(ctx context.Context, view *store.View, m *catalog.Manifest,
 		j.Logger.Info("asked a standby for the data of a snapshot", "stack", m.Stack, "node", source.String(), "err", err)
 	}
 	if out == nil {
-		source = volumes.Get(view, home.Volumes[0]).Node
+		source = from.Node
 		err = j.Engines.OnNode(ctx, source.ID, func(ctx context.Context, n volumecopy.Node) error {
 			return n.Export(ctx, tokens, nil, begin)
 		})
@@ -111,24 +136,33 @@ func (j *job) export(ctx context.Context, view *store.View, m *catalog.Manifest,
 	return context.Cause(ctx)
 }
 
-// saveImages saves the images of a stack that neither a registry nor the repository has.
-func (j *job) saveImages(ctx context.Context, m *catalog.Manifest) error {
-	for _, s := range m.Objects.GetServices() {
-		c := s.GetSpec().GetTask().GetContainer()
-		id := j.Engines.UnpublishedImage(ctx, c)
-		if id == "" {
+// saveImages saves the images of a stack that neither a registry nor the repository has. An image that no node can provide
+// becomes a gap, because the data is worth saving without it.
+func (j *job) saveImages(ctx context.Context, c *contents.Collection) error {
+	for _, s := range c.Objects.GetServices() {
+		container := s.GetSpec().GetTask().GetContainer()
+		image := j.Engines.UnpublishedImage(ctx, container)
+		if image.IsInRegistry {
 			continue
 		}
-		file, exists := j.catalog.ImageFile(m, id)
-		if m.Images[nameOf(s)] = file; exists {
+		if image.ID != "" {
+			if file, exists := j.catalog.ImageFile(c.Manifest, image.ID); exists {
+				c.Images[nameOf(s)] = file
+				continue
+			}
+		}
+		if !image.CanSave {
+			c.OmitImage(s, image.Worker)
 			continue
 		}
+		file, _ := j.catalog.ImageFile(c.Manifest, image.ID)
 		err := j.catalog.PutPart(ctx, file, func(ctx context.Context, to io.Writer) error {
-			return j.Engines.SaveImage(ctx, c, j.meter(to, 0, "Saving the image %s", c.GetImage()))
+			return j.Engines.SaveImage(ctx, container, j.meter(to, 0, "Saving the image %s", container.GetImage()))
 		})
 		if err != nil {
 			return fmt.Errorf("the image of %s: %w", nameOf(s), err)
 		}
+		c.Images[nameOf(s)] = file
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package snapshotapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/restic"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -28,6 +30,8 @@ const scheduleInterval = 5 * time.Second
 type work struct {
 	stacks        []string
 	swarm, upkeep bool
+	// fullRead checks all data of the repository.
+	fullRead bool
 }
 
 // Run does the work that is due while this manager leads, until ctx is done. Work stays due until its result is stored,
@@ -81,6 +85,10 @@ func (j *job) create(ctx context.Context, r snapshot.CreateRequest) error {
 	return j.write(access.WithUser(ctx, nil), w)
 }
 
+func (j *job) check(ctx context.Context, _ snapshot.CheckRequest) error {
+	return j.write(ctx, work{fullRead: true})
+}
+
 // write does each part of some work, whether or not the others fail, and records the results.
 func (j *job) write(ctx context.Context, w work) error {
 	if !j.writing.TryAcquire(1) {
@@ -101,14 +109,17 @@ func (j *job) write(ctx context.Context, w work) error {
 	for _, s := range j.steps(w) {
 		result, err := snapshot.Status{Time: time.Now().UTC()}, openErr
 		if err == nil {
-			limited, cancel := context.WithTimeoutCause(ctx, catalog.SaveLimit, fmt.Errorf("it has not ended within %s", catalog.SaveLimit))
+			limit := cmp.Or(s.limit, catalog.SaveLimit)
+			limited, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("it has not ended within %s", limit))
 			err = s.do(limited, &result)
 			cancel()
 		}
 		if err != nil {
 			failures, result.Error = append(failures, fmt.Errorf("cannot %s: %w", s.title, err)), err.Error()
 		}
-		if ctx.Err() == nil && (err == nil || j.isScheduled) { // the user of a command sees its failure
+		// The user of a command sees its failure. Damage is recorded all the same, because it lasts.
+		_, isDamage := errors.AsType[restic.DamageError](err)
+		if ctx.Err() == nil && (err == nil || j.isScheduled || isDamage) {
 			failures = append(failures, j.record(ctx, s, result))
 		}
 	}
@@ -120,6 +131,8 @@ type step struct {
 	title string
 	do    func(ctx context.Context, result *snapshot.Status) error
 	store func(r *snapshot.Record, result snapshot.Status)
+	// limit is the time that do may take. Zero means catalog.SaveLimit.
+	limit time.Duration
 }
 
 func (j *job) steps(w work) (all []step) {
@@ -138,13 +151,12 @@ func (j *job) steps(w work) (all []step) {
 		})
 	}
 	if w.upkeep {
-		all = append(all, step{
-			title: "check and prune the repository",
-			do: func(ctx context.Context, s *snapshot.Status) error {
-				return j.catalog.Maintain(ctx, j.settings.Keep, s.Time)
-			},
-			store: func(r *snapshot.Record, result snapshot.Status) { r.Upkeep = after(r.Upkeep, result) },
-		})
+		u := &upkeep{job: j, reading: j.recorded.Reading}
+		all = append(all, step{title: "check and prune the repository", do: u.readSampleAndPrune, store: u.storeAttempt})
+	}
+	if w.fullRead {
+		u := &upkeep{job: j, reading: j.recorded.Reading}
+		all = append(all, step{title: "read all data", do: u.readAll, store: u.storeFullRead, limit: fullReadLimit})
 	}
 	return all
 }
@@ -152,7 +164,8 @@ func (j *job) steps(w work) (all []step) {
 // after returns a status after an attempt. It keeps the newest success.
 func after(old, result snapshot.Status) snapshot.Status {
 	if result.Error != "" || old.Time.After(result.Time) && old.Time.Before(time.Now()) {
-		result.Time, result.ID, result.Volumes = old.Time, old.ID, old.Volumes
+		old.Error = result.Error
+		result = old
 	}
 	result.Tried = time.Now().UTC()
 	return result

@@ -21,6 +21,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/multiengine/images"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/api/userapi"
@@ -57,7 +58,7 @@ type Engines interface {
 	userapi.Engines
 	Ready(context.Context)
 	OnNode(ctx context.Context, nodeID string, request func(context.Context, volumecopy.Node) error) error
-	UnpublishedImage(context.Context, *swarmv1.ContainerSpec) (id string)
+	UnpublishedImage(context.Context, *swarmv1.ContainerSpec) images.Unpublished
 	SaveImage(context.Context, *swarmv1.ContainerSpec, io.Writer) error
 	RestoreImage(ctx context.Context, c *swarmv1.ContainerSpec, givesName bool, write func(io.Writer) error) error
 }
@@ -73,6 +74,7 @@ func (s *Server) Routes() []dockerapi.Route {
 		{Method: http.MethodPost, Path: snapshot.ListPath, Handler: streamed(s, (*job).list)},
 		{Method: http.MethodPost, Path: snapshot.CreatePath, Handler: streamed(s, (*job).create)},
 		{Method: http.MethodPost, Path: snapshot.RestorePath, Handler: streamed(s, (*job).restore)},
+		{Method: http.MethodPost, Path: snapshot.CheckPath, Handler: streamed(s, (*job).check)},
 	}
 }
 
@@ -120,7 +122,7 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request, _ map[string]s
 	}
 	o := volumes.SnapshotOverview(view)
 	if !access.UserOf(r.Context()).IsAdmin() {
-		o.Repository, o.Swarm, o.Upkeep = "", snapshot.Status{}, snapshot.Status{}
+		o = snapshot.Overview{Schedule: o.Schedule, Keep: o.Keep, Stacks: o.Stacks}
 		maps.DeleteFunc(o.Stacks, func(stack string, _ snapshot.Status) bool { return checkStacks(r.Context(), stack) != nil })
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, o)

@@ -6,11 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
+	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -83,6 +86,9 @@ func (j *job) prepareRepository(ctx context.Context, v *store.View, s *snapshot.
 	if s.Repository = client.Repository; s.Repository.IsLocal() {
 		j.say("Warning: unless another server has %s, the snapshots are lost with this machine.", s.Repository)
 	}
+	if !isNew {
+		j.warnOfOtherUsers(ctx, &catalog.Catalog{Client: client, Swarm: v.Cluster().GetId()})
+	}
 	request, _ := json.Marshal(s) // it cannot fail
 	check := func(ctx context.Context, n volumecopy.Node) error { return n.CheckRepository(ctx, request) }
 	j.Engines.Ready(ctx)
@@ -99,6 +105,26 @@ func (j *job) prepareRepository(ctx context.Context, v *store.View, s *snapshot.
 		j.say("The manager %s can write to the repository.", localvolume.NodeOf(n))
 	}
 	return nil
+}
+
+// warnOfOtherUsers names the other swarms and programs that have saved to a repository.
+func (j *job) warnOfOtherUsers(ctx context.Context, c *catalog.Catalog) {
+	if err := c.Load(ctx); err != nil {
+		j.say("Warning: it is unknown whether others use this repository: %v.", err)
+		return
+	}
+	var users []string
+	for _, e := range newestOfOtherSwarms(c, c.Entries) {
+		users = append(users, fmt.Sprintf("%s, last at %s", swarmOf(e), timeOf(e)))
+	}
+	if hosts := c.OtherHosts(); len(hosts) > 0 {
+		users = append(users, "other programs on "+words.List(words.First(hosts, 5)))
+	}
+	if len(users) > 0 {
+		j.say("Warning: this repository has the snapshots of %s. If it is still in use there, give this swarm a repository of its own: "+
+			"all users of one repository can read and delete each other's data, and their checks lock each other out.",
+			strings.Join(users, "; and of "))
+	}
 }
 
 // CheckRepository is volumecopy.Config.CheckRepository. The request has the settings of a setup on another manager.

@@ -62,23 +62,25 @@ func (e *Engine) ImagesOfService(ctx context.Context, serviceID string) (ids []s
 	return ids
 }
 
-// UnpublishedImage returns the ID of a spec's image if empty machines may be unable to pull that, else "". It resolves
-// the image in c if necessary. SaveImage and RestoreImage take only a spec for which it has returned an ID.
-func (e *Engine) UnpublishedImage(ctx context.Context, c *swarmv1.ContainerSpec) (id string) {
+// UnpublishedImage says what a snapshot must do about a spec's image. It resolves the image in c if necessary. SaveImage
+// and RestoreImage take only a spec for which it has returned an ID.
+func (e *Engine) UnpublishedImage(ctx context.Context, c *swarmv1.ContainerSpec) images.Unpublished {
 	e.Ready(ctx)
 	image := extension.ResolvedImage(c)
 	if image == nil {
-		image = &swarmv1.ResolvedImage{Name: c.GetImage(), Ids: e.cluster.Images.Unpublished(ctx, c.GetImage())}
-		if len(image.Ids) == 0 {
-			return ""
+		found, ids := e.cluster.Images.FindUnpublished(ctx, c.GetImage())
+		if len(ids) > 0 {
+			image = &swarmv1.ResolvedImage{Name: c.GetImage(), Ids: ids}
+			c.PullOptions = &swarmv1.ContainerSpec_PullOptions{RegistryAuth: c.GetPullOptions().GetRegistryAuth(), Resolved: image}
 		}
-		c.PullOptions = &swarmv1.ContainerSpec_PullOptions{RegistryAuth: c.GetPullOptions().GetRegistryAuth(), Resolved: image}
+		return found
 	}
-	mayBeWithdrawn := image.GetRegistryError() != "" && len(image.Ids) > 0 && e.cluster.Images.CanSave(pinOf(c))
+	canSave := len(image.Ids) > 0 && e.cluster.Images.CanSave(pinOf(c))
+	mayBeWithdrawn := image.GetRegistryError() != "" && canSave
 	if image.GetDigest() != "" && !mayBeWithdrawn {
-		return ""
+		return images.Unpublished{IsInRegistry: true}
 	}
-	return image.Ids[0]
+	return images.Unpublished{ID: image.Ids[0], CanSave: canSave}
 }
 
 // SaveImage writes an archive of a spec's image.

@@ -89,7 +89,10 @@ func keepProtection(s, present *swarmv1.Service) {
 		return m.Writes && !slices.ContainsFunc(mounted, func(o localvolume.Mount) bool { return o.Writes && o.Name == m.Name })
 	})
 	keepsRecorded := hasOtherData && !leaves(s) && !leaves(present)
-	for _, label := range []string{skeplabel.Standby, skeplabel.Failover, skeplabel.Snapshot, skeplabel.Data, skeplabel.VolumePolicy} {
+	protection := []string{
+		skeplabel.Standby, skeplabel.Failover, skeplabel.Snapshot, skeplabel.SnapshotSkip, skeplabel.Data, skeplabel.VolumePolicy,
+	}
+	for _, label := range protection {
 		if value, isSet := labelsOf(present)[label]; isSet {
 			labelsOf(s)[label] = value
 		} else if !keepsRecorded {

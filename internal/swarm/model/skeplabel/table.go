@@ -42,6 +42,7 @@ const (
 	Standby      = "skep.standby"
 	Failover     = "skep.failover"
 	Snapshot     = "skep.snapshot"
+	SnapshotSkip = "skep.snapshot-skip"
 	SharedData   = "skep.shared-data"
 	Data         = "skep.data"
 	Compose      = "skep.compose"
@@ -132,6 +133,9 @@ var table = []Label{
 		"with `false`, snapshots lack the data that only such services mount. A stack with only such services is not saved",
 		checkBy(oneOf("true", "false"), nil)},
 	{Snapshot, OnVolume, "`true`, `false`", "with `false`, snapshots lack its data", checkBy(oneOf("true", "false"), nil)},
+	{SnapshotSkip, OnService, "paths in the container, such as `/cache,/media`",
+		"snapshots [leave out what is mounted there](../operating/snapshots.md#what-is-saved)",
+		checkBy(parseSnapshotSkip, nil)},
 	{SharedData, OnService, "`true`, `false`",
 		"all replicas run at [the home of their data](../applications/volumes.md#the-five-rules), not only the first. " +
 			"With `start-first`, [an old and a new task write to it together](../applications/updates.md#services-with-data)",

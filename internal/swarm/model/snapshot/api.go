@@ -15,6 +15,7 @@ const (
 	ListPath    = Path + "/list"
 	CreatePath  = Path + "/create"
 	RestorePath = Path + "/restore"
+	CheckPath   = Path + "/check"
 )
 
 // SetupRequest changes the settings. What it leaves out stays as it is, or gets its default.
@@ -26,7 +27,11 @@ type SetupRequest struct {
 	Off bool `json:",omitempty"`
 }
 
-// ListRequest asks for the snapshots of some stacks, or of all that the user may deploy.
+// CheckRequest reads all data in the repository. Only admins may send it.
+type CheckRequest struct{}
+
+// ListRequest asks for the snapshots of some stacks, or of all that the user may deploy. Only admins get the snapshots of
+// other swarms.
 type ListRequest struct {
 	Stacks []string `json:",omitempty"`
 	// From is read in place of the swarm's repository. Only admins may set it.
@@ -41,11 +46,14 @@ type CreateRequest struct {
 
 // RestoreRequest returns some stacks to snapshots. It ends when their services may start.
 type RestoreRequest struct {
-	// Snapshots has IDs, or names of stacks, which stand for their newest snapshots.
+	// Snapshots has IDs, or names of stacks, which stand for their newest snapshots in Swarm.
 	Snapshots []string `json:",omitempty"`
 	// All stands for the stacks that existed at the time of the newest snapshot.
 	All  bool               `json:",omitempty"`
 	From *restic.Repository `json:",omitempty"`
+	// Swarm is the ID of the swarm that has saved the snapshots, or the beginning of that ID. Empty means this swarm, or
+	// else the only swarm that has saved them.
+	Swarm string `json:",omitempty"`
 	// As is the name of the stack for a rehearsal, and Node the node for all data. Both may be empty.
 	As, Node string
 	// DryRun only returns the plan.
@@ -66,19 +74,25 @@ type Event struct {
 	Error string `json:",omitempty"`
 	// Snapshots are those that were listed, created, or chosen for a restore, the oldest first.
 	Snapshots []Summary `json:",omitempty"`
+	// Swarm is the ID of the swarm that has answered a ListRequest. Release 0.4.0 leaves it empty.
+	Swarm string `json:",omitempty"`
 	// Plan has the steps of a restore, as lines for people.
 	Plan []string `json:",omitempty"`
 }
 
-// Summary describes a snapshot that is complete.
+// Summary describes a snapshot of which the repository has all files.
 type Summary struct {
 	ID, Stack string
 	// Time is the moment of its oldest data.
 	Time time.Time
 	// Size is the size of its data in bytes, without images.
 	Size int64
-	// Swarm is the ID of the swarm that has saved it.
-	Swarm string
+	// Swarm is the ID of the swarm that has saved it. Managers has the hostnames of its managers, which help people to
+	// recognize that swarm. Snapshots of release 0.4.0 lack them.
+	Swarm    string
+	Managers []string `json:",omitempty"`
+	// Incomplete is set if the snapshot has a Gap. Release 0.4.0 did not record that.
+	Incomplete bool `json:",omitempty"`
 }
 
 // Overview is what the swarm knows of its snapshots without asking the repository.
@@ -89,6 +103,8 @@ type Overview struct {
 	Stacks map[string]Status
 	// Swarm is about the swarm's own state, and Upkeep about the retention and restic check.
 	Swarm, Upkeep Status
+	// Damage is what restic has said about damaged data. It stays until all data has been read without an error.
+	Damage string `json:",omitempty"`
 }
 
 // Status is the state of some work that is done by the schedule.
@@ -98,9 +114,20 @@ type Status struct {
 	ID   string    `json:",omitempty"`
 	// Volumes has the volumes and paths in that snapshot.
 	Volumes []string `json:",omitempty"`
+	// Gaps has the data and the images that the stack needs and that snapshot lacks.
+	Gaps []Gap `json:",omitempty"`
 	// Tried is the end of the last attempt, and Error says why that has failed.
 	Tried time.Time `json:",omitzero"`
 	Error string    `json:",omitempty"`
 	// Due is the time of the next attempt. It is not stored.
 	Due time.Time `json:",omitzero"`
+}
+
+// Gap is data that a service writes, or an image that no registry has, which a snapshot lacks although the user has not
+// opted out. Each gap is a fault.
+type Gap struct {
+	// Name is a volume, a path, or "the image NAME".
+	Name string
+	// Reason is a clause for people, and Remedy has sentences.
+	Reason, Remedy string
 }

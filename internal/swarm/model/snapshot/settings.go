@@ -75,6 +75,7 @@ type Record struct {
 	RepositoryID  string
 	Stacks        map[string]Status
 	Swarm, Upkeep Status
+	Reading       Reading `json:",omitzero"`
 }
 
 // RecordOf returns the record in the resource RecordName. One that is about another repository counts as empty.
@@ -109,11 +110,24 @@ func OverviewOf(settings *swarmv1.Secret, stored *swarmv1.Resource, services ite
 	}
 	r := s.RecordOf(stored)
 	o := Overview{Repository: s.Repository.String(), Schedule: s.Schedule, Keep: s.Keep, Stacks: map[string]Status{}}
-	o.Swarm, o.Upkeep = s.withDue(r.Swarm, s.Since), s.withDue(r.Upkeep, r.Upkeep.Time.Add(upkeepPause))
+	o.Swarm = s.withDue(r.Swarm, s.Since)
+	o.Upkeep = s.upkeepOf(r)
+	o.Damage = r.Reading.Damage
 	for stack, created := range Stacks(services) {
 		o.Stacks[stack] = s.withDue(r.Stacks[stack], created)
 	}
 	return o
+}
+
+// upkeepOf returns the status of the upkeep, with the time of its next attempt.
+func (s *Settings) upkeepOf(r Record) Status {
+	status := r.Upkeep
+	if r.Reading.Damage == "" {
+		return s.withDue(status, status.Time.Add(upkeepPause))
+	}
+	// Damage lasts until a user repairs it, so quick retries would only cost traffic.
+	status.Due = s.withDue(Status{}, status.Tried.Add(upkeepPause)).Due
+	return status
 }
 
 // withDue sets the time of the next attempt, which is after earliest unless the last one has failed.

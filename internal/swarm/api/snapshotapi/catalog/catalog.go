@@ -3,10 +3,12 @@
 // A stack's snapshot consists of files, each in one of restic's snapshots: its parts, and a manifest that is written last.
 // No name of a part is used twice, so a part that a failure has cut belongs to no manifest. The tags of a manifest name
 // its parts, so one list shows which snapshots are complete.
+//
+// The tags also have restic's IDs of the trees of these parts. `restic repair snapshots` cuts damaged data out of a file,
+// and keeps its name and its tags. Only the ID of its tree shows that such a part is no longer the one that was saved.
 package catalog
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -57,23 +59,50 @@ func (c *Catalog) Load(ctx context.Context) (err error) {
 	}
 	c.Entries, c.parts = nil, map[string]restic.Snapshot{}
 	for _, s := range c.stored {
-		if slices.Contains(s.Tags, partTag) && fileOf(s) != "" {
+		// Without --forget, a repair leaves the part, and adds a shortened one with this tag.
+		if slices.Contains(s.Tags, partTag) && !slices.Contains(s.Tags, "repaired") && fileOf(s) != "" {
 			c.parts[fileOf(s)] = s
 		}
 	}
-	isMissing := func(file string) bool { return c.parts[file].ID == "" }
 	for _, s := range c.stored {
-		tags := tagsOf(s)
-		e := &Entry{snapshot.Summary{ID: tags.Get("id"), Stack: tags.Get("stack"), Swarm: strings.TrimPrefix(s.Hostname, hostPrefix)}, s}
-		e.Size, _ = strconv.ParseInt(tags.Get("size"), 10, 64) // it is only shown
-		isManifest := tags.Has(manifestTag) && fileOf(s) != "" && e.Time.UnmarshalText([]byte(tags.Get("time"))) == nil
-		if isManifest && !slices.ContainsFunc(tags["needs"], isMissing) {
+		if e := entryOf(s); e != nil && c.hasParts(tagsOf(s)) {
 			c.Entries = append(c.Entries, e)
 		}
 	}
 	slices.SortStableFunc(c.Entries, func(a, b *Entry) int { return a.Time.Compare(b.Time) })
 	return nil
 }
+
+// entryOf returns the entry for one of restic's snapshots, or nil if that is no manifest.
+func entryOf(s restic.Snapshot) *Entry {
+	tags := tagsOf(s)
+	if !tags.Has(manifestTag) || fileOf(s) == "" {
+		return nil
+	}
+	e := &Entry{manifest: s, Summary: snapshot.Summary{
+		ID: tags.Get("id"), Stack: tags.Get("stack"), Swarm: strings.TrimPrefix(s.Hostname, hostPrefix),
+		Managers: slices.Sorted(slices.Values(tags["manager"])), Incomplete: tags.Has("incomplete"),
+	}}
+	if err := e.Time.UnmarshalText([]byte(tags.Get("time"))); err != nil {
+		return nil
+	}
+	e.Size, _ = strconv.ParseInt(tags.Get("size"), 10, 64) // it is only shown
+	return e
+}
+
+// hasParts reports whether the repository has each part that the tags of a manifest name, as it was saved. The manifests
+// of release 0.4.0 name no trees.
+func (c *Catalog) hasParts(tags url.Values) bool {
+	for _, file := range tags["needs"] {
+		part, exists := c.parts[file]
+		if !exists || tags.Has("tree") && !slices.Contains(tags["tree"], shortTree(part)) {
+			return false
+		}
+	}
+	return true
+}
+
+func shortTree(part restic.Snapshot) string { return fmt.Sprintf("%.16s", part.Tree) }
 
 func fileOf(s restic.Snapshot) string { return strings.TrimPrefix(strings.Join(s.Paths, ""), "/") }
 
@@ -83,14 +112,35 @@ func tagsOf(s restic.Snapshot) url.Values {
 	return tags
 }
 
-// Find returns the snapshot with an ID, or the newest one of a stack, or nil.
-func (c *Catalog) Find(ref string) *Entry {
+// ByID returns the snapshot of any swarm with an ID, or nil.
+func (c *Catalog) ByID(id string) *Entry {
+	if i := slices.IndexFunc(c.Entries, func(e *Entry) bool { return e.ID == id }); i >= 0 {
+		return c.Entries[i]
+	}
+	return nil
+}
+
+// Newest returns the newest snapshot that a swarm has made of a stack, or nil.
+func (c *Catalog) Newest(swarm, stack string) *Entry {
 	for _, e := range slices.Backward(c.Entries) {
-		if e.ID == ref || e.Stack == ref {
+		if e.Swarm == swarm && e.Stack == stack {
 			return e
 		}
 	}
 	return nil
+}
+
+// OtherHosts returns restic's hosts of the snapshots that other programs than skep have made, sorted.
+func (c *Catalog) OtherHosts() []string {
+	isOwnTag := func(tag string) bool { return tag == manifestTag || tag == partTag || tag == swarmTag }
+	var hosts []string
+	for _, s := range c.stored {
+		if !slices.ContainsFunc(s.Tags, isOwnTag) {
+			hosts = append(hosts, s.Hostname)
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
 }
 
 // Manifest reads the manifest of a snapshot.
@@ -124,7 +174,7 @@ func DataFile(m *Manifest, i int) string {
 // newest snapshot are used again, because no retention can remove those meanwhile.
 func (c *Catalog) ImageFile(m *Manifest, imageID string) (file string, exists bool) {
 	prefix, known := "image-"+url.QueryEscape(strings.TrimPrefix(imageID, "sha256:"))+"-", slices.Collect(maps.Values(m.Images))
-	if newest := c.Find(m.Stack); newest != nil && newest.Swarm == c.Swarm {
+	if newest := c.Newest(c.Swarm, m.Stack); newest != nil {
 		known = append(known, tagsOf(newest.manifest)["needs"]...)
 	}
 	if i := slices.IndexFunc(known, func(file string) bool { return strings.HasPrefix(file, prefix) }); i >= 0 {
@@ -138,26 +188,33 @@ func (c *Catalog) PutPart(ctx context.Context, file string, write func(context.C
 	return c.Backup(ctx, hostPrefix+c.Swarm, file, []string{partTag}, write)
 }
 
-// PutManifest completes a snapshot. It succeeds only if the repository lists that snapshot afterwards.
+// PutManifest completes a snapshot, if the repository lists all its parts. Entries has that snapshot after the next Load.
 func (c *Catalog) PutManifest(ctx context.Context, m *Manifest) error {
 	m.Version, m.Swarm = version, c.Swarm
-	tags := url.Values{"id": {m.ID}, "stack": {m.Stack}, "size": {fmt.Sprint(m.Size)}}
+	tags := url.Values{"id": {m.ID}, "stack": {m.Stack}, "size": {fmt.Sprint(m.Size)}, "manager": m.Managers}
+	if m.Incomplete {
+		tags.Set("incomplete", "true")
+	}
 	tags["needs"] = slices.Compact(slices.Sorted(maps.Values(m.Images)))
 	for _, home := range m.Homes {
 		tags.Add("needs", home.File)
+	}
+	if err := c.Load(ctx); err != nil {
+		return err
+	}
+	for _, file := range tags["needs"] {
+		part, exists := c.parts[file]
+		if !exists {
+			return errors.New("another program has removed a part of it from the repository")
+		}
+		tags.Add("tree", shortTree(part))
 	}
 	text, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
 		return err
 	}
 	all := append(strings.Split(tags.Encode(), "&"), "time="+m.Time.UTC().Format(time.RFC3339Nano), manifestTag)
-	if err := c.put(ctx, url.QueryEscape(m.Stack)+".json", text, all...); err != nil {
-		return err
-	}
-	if err := c.Load(ctx); err != nil || c.Find(m.ID) != nil {
-		return err
-	}
-	return errors.New("another program has removed a part of it from the repository")
+	return c.put(ctx, url.QueryEscape(m.Stack)+".json", text, all...)
 }
 
 // PutSwarm stores an archive with the swarm's own state.
@@ -170,55 +227,4 @@ func (c *Catalog) put(ctx context.Context, file string, data []byte, tags ...str
 		_, err := to.Write(data)
 		return err
 	})
-}
-
-// Maintain checks the repository, and then removes the swarm's snapshots that have expired. keep is Settings.Keep.
-//
-// restic applies the retention to the manifests of each stack. It counts back from the newest one and not from today,
-// so a stack that is no longer saved loses nothing.
-func (c *Catalog) Maintain(ctx context.Context, keep string, now time.Time) error {
-	flags, err := snapshot.KeepFlags(keep)
-	if err != nil {
-		return err
-	}
-	if err := c.Run(ctx, "check", "--read-data-subset=1%"); err != nil || flags == nil {
-		return err
-	}
-	forget := []string{"forget", "--host=" + hostPrefix + c.Swarm, "--tag=" + manifestTag, "--tag=" + swarmTag, "--group-by=paths"}
-	if err := c.Run(ctx, append(forget, flags...)...); err != nil {
-		return err
-	}
-	unneeded, err := c.unneededParts(ctx, now)
-	if err == nil && len(unneeded) > 0 {
-		err = c.Run(ctx, append([]string{"forget"}, unneeded...)...)
-	}
-	if err != nil {
-		return err
-	}
-	return c.Run(ctx, "prune", "--cleanup-cache")
-}
-
-// unneededParts returns restic's IDs of the swarm's parts that no manifest needs, or will need.
-func (c *Catalog) unneededParts(ctx context.Context, now time.Time) (ids []string, _ error) {
-	// restic leaves out a snapshot that it fails to read. The parts of such a manifest would look unneeded.
-	existing, err := c.Ask(ctx, "list", "snapshots", "--quiet", "--no-lock")
-	if err := errors.Join(err, c.Load(ctx)); err != nil {
-		return nil, err
-	}
-	unneeded := maps.Clone(c.parts)
-	for _, s := range c.stored {
-		existing = bytes.Replace(existing, []byte(s.ID), nil, 1)
-		for _, file := range tagsOf(s)["needs"] {
-			delete(unneeded, file)
-		}
-	}
-	if unread := bytes.Fields(existing); len(unread) > 0 {
-		return nil, fmt.Errorf("restic cannot read its snapshot %.8s", unread[0])
-	}
-	for _, s := range unneeded {
-		if s.Hostname == hostPrefix+c.Swarm && now.Sub(s.Time) > SaveLimit {
-			ids = append(ids, s.ID)
-		}
-	}
-	return ids, nil
 }

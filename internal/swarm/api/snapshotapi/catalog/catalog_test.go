@@ -38,22 +38,28 @@ func save(t *testing.T, c *catalog.Catalog, stack, id string) {
 	must(t, c.PutManifest(t.Context(), m))
 }
 
-func TestCatalog_expiresOnlyItsOwnSnapshots_andListsOnlyWholeOnes(t *testing.T) {
+// newCatalog returns the catalog of the swarm "own" in a new repository.
+func newCatalog(t *testing.T) *catalog.Catalog {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("each run of restic takes half a second")
 	}
 	labtest.Program(t, "restic")
-	ctx, dir := t.Context(), t.TempDir()
-	client := &restic.Client{Repository: restic.Repository{Address: dir, Password: "p"}, RunDir: t.TempDir(), CacheDir: t.TempDir()}
-	_, err := client.Init(ctx)
+	client := &restic.Client{Repository: restic.Repository{Address: t.TempDir(), Password: "p"}, RunDir: t.TempDir(), CacheDir: t.TempDir()}
+	_, err := client.Init(t.Context())
 	must(t, err)
+	return &catalog.Catalog{Client: client, Swarm: "own"}
+}
+
+func TestCatalog_expiresOnlyItsOwnSnapshots_andListsOnlyWholeOnes(t *testing.T) {
 	const stack = "a, b/&c"
-	c := &catalog.Catalog{Client: client, Swarm: "own"}
-	save(t, &catalog.Catalog{Client: client, Swarm: "former"}, stack, "1")
+	ctx := t.Context()
+	c := newCatalog(t)
+	save(t, &catalog.Catalog{Client: c.Client, Swarm: "former"}, stack, "1")
 	save(t, c, stack, "2")
 	save(t, c, stack, "3")
 	broken := errors.New("the node has lost its power")
-	err = c.PutPart(ctx, "cut.tar", func(_ context.Context, to io.Writer) error {
+	err := c.PutPart(ctx, "cut.tar", func(_ context.Context, to io.Writer) error {
 		_, err := to.Write(make([]byte, 4<<20)) // more than a pipe holds, so restic has its lock
 		return errors.Join(err, broken)
 	})
@@ -61,13 +67,13 @@ func TestCatalog_expiresOnlyItsOwnSnapshots_andListsOnlyWholeOnes(t *testing.T) 
 		t.Fatal(err)
 	}
 
-	must(t, c.Maintain(ctx, "last=1", time.Now().Add(2*catalog.SaveLimit)))
+	must(t, c.Prune(ctx, "last=1", time.Now().Add(2*catalog.SaveLimit)))
 	stored, err := c.Snapshots(ctx)
 	must(t, err)
-	if len(stored) != 4 || c.Find("1") == nil || c.Find("2") != nil {
+	if len(stored) != 4 || c.ByID("1") == nil || c.ByID("2") != nil {
 		t.Fatalf("the repository has %v", stored)
 	}
-	m, err := c.Manifest(ctx, c.Find(stack))
+	m, err := c.Manifest(ctx, c.Newest("own", stack))
 	must(t, err)
 	var data bytes.Buffer
 	if must(t, c.ReadPart(ctx, m.Homes[0].File, &data)); data.String() != "3" {
@@ -75,8 +81,8 @@ func TestCatalog_expiresOnlyItsOwnSnapshots_andListsOnlyWholeOnes(t *testing.T) 
 	}
 
 	part := slices.IndexFunc(stored, func(s restic.Snapshot) bool { return s.Paths[0] == "/"+m.Homes[0].File })
-	must(t, os.Remove(filepath.Join(dir, "snapshots", stored[part].ID)))
-	if must(t, c.Load(ctx)); c.Find("3") != nil {
+	must(t, os.Remove(filepath.Join(c.Address, "snapshots", stored[part].ID)))
+	if must(t, c.Load(ctx)); c.ByID("3") != nil {
 		t.Error("a snapshot is listed without its data")
 	}
 }

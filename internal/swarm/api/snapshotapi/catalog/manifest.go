@@ -22,7 +22,8 @@ type Manifest struct {
 	Homes   []*Home `json:",omitempty"`
 	// Images has the files with the images that no registry has, by service.
 	Images map[string]string `json:",omitempty"`
-	// Omitted has the volumes and paths that the services mount and the snapshot lacks, each with the reason.
+	// Omitted has the volumes and paths that the services mount and the snapshot lacks, each with the reason. It has the
+	// images that could not be saved, too.
 	Omitted map[string]string `json:",omitempty"`
 }
 

@@ -2,9 +2,7 @@
 package contents
 
 import (
-	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -21,36 +19,84 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// Collect returns the manifest for a snapshot of a stack, without its files. It fails if some data is not at hand.
-func Collect(v *store.View, stack string) (*catalog.Manifest, error) {
+// Collection is the plan for the snapshot of a stack.
+type Collection struct {
+	// Manifest lacks the ID, the time and the files.
+	*catalog.Manifest
+	// Sources has an entry for each of the manifest's homes.
+	Sources []*Source
+	// Gaps has the part of the manifest's Omitted that is a fault.
+	Gaps []snapshot.Gap
+}
+
+// Source is a node with data to save.
+type Source struct {
+	Node localvolume.Node
+	Home *catalog.Home
+	// Tokens identify the data by its names.
+	Tokens map[string]string
+}
+
+// Collect plans the snapshot of a stack. directories is the result of [Directories], completed by the answers of their
+// nodes. It fails if data with a home is not at hand.
+func Collect(v *store.View, stack string, directories []*Directory) (*Collection, error) {
 	m := &catalog.Manifest{Images: map[string]string{}, Omitted: map[string]string{}}
 	m.Stack, m.Stacks = stack, slices.Sorted(maps.Keys(snapshot.Stacks(v.Services.All())))
 	m.Objects.StoreSnapshot = new(swarmv1.StoreSnapshot)
 	if !slices.Contains(m.Stacks, stack) {
 		return nil, errors.New("it is not deployed, or has opted out of snapshots; see docker stack ls")
 	}
-	var saved []string
+	for n := range v.Nodes.ByRole(swarmv1.NodeRole_MANAGER) {
+		m.Managers = append(m.Managers, localvolume.NodeOf(n).String())
+	}
+	slices.Sort(m.Managers)
 	for _, s := range Services(v, stack) {
 		if skeplabel.IsRestoring(labelsOf(s)) {
 			return nil, errors.New("its restore has not ended")
 		}
 		addService(v, m.Objects.StoreSnapshot, s)
-		sample := &swarmv1.Task{Spec: s.GetSpec().GetTask(), ServiceAnnotations: s.GetSpec().GetAnnotations(), Slot: 1}
-		for _, mount := range localvolume.OtherMountsOf(s, sample) {
-			m.Omitted[mount.Name] = notLocal
-		}
-		for _, mount := range mountsOf(s) {
-			isSpareSlot := mount.PerSlot && volumes.Get(v, mount.Name) == nil
-			if why := whyOmitted(v, s, mount); why == "" {
-				saved = append(saved, mount.Name)
-			} else if !isSpareSlot && !localvolume.IsOfSystem(mount.Name) {
-				m.Omitted[mount.Name] = why
-			}
-		}
 	}
-	maps.DeleteFunc(m.Omitted, func(name, _ string) bool { return slices.Contains(saved, localvolume.Outermost(saved, name)) })
-	slices.Sort(saved)
-	return m, addHomes(v, m, slices.Compact(saved))
+	c := &Collection{Manifest: m}
+	if err := c.addData(v, directories); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// omit records that the snapshot lacks something.
+func (c *Collection) omit(name, reason string) {
+	if c.Omitted[name] == "" {
+		c.Omitted[name] = reason
+	}
+}
+
+// addGap records that the snapshot lacks something that the stack needs.
+func (c *Collection) addGap(g snapshot.Gap) {
+	if !slices.ContainsFunc(c.Gaps, func(known snapshot.Gap) bool { return known.Name == g.Name }) {
+		c.Omitted[g.Name] = g.Reason
+		c.Gaps = append(c.Gaps, g)
+		c.Incomplete = true
+	}
+}
+
+// OmitImage records that the image of a service could not be saved, and is not known to be in a registry. worker is a node
+// with an image of that name that no manager has accepted, or empty.
+func (c *Collection) OmitImage(s *swarmv1.Service, worker string) {
+	image := containerOf(s).GetImage()
+	g := snapshot.Gap{
+		Name:   "the image " + image,
+		Reason: "no node that answers has it, and no registry is known to have it",
+		Remedy: "Start the node that has it. Or pull or build it on a manager, and deploy the stack again.",
+	}
+	if worker != "" {
+		g.Reason = "only workers such as " + worker + " have it, and no manager has accepted it"
+		g.Remedy = "Accept it with skep image copy " + image + "."
+	}
+	if snapshot.OptsOut(labelsOf(s)) {
+		c.omit(g.Name, g.Reason)
+		return
+	}
+	c.addGap(g)
 }
 
 // Services returns the services of a stack, the oldest first.
@@ -109,64 +155,6 @@ func addOnce[T store.Object](all []T, o T) []T {
 		return all
 	}
 	return append(all, o)
-}
-
-// mountsOf returns the local volumes and paths of all replicas. A service that is scaled to zero may have had any number.
-func mountsOf(s *swarmv1.Service) (all []localvolume.Mount) {
-	const maxSlots = 1000
-	for i := range min(cmp.Or(s.GetSpec().GetReplicated().GetReplicas(), maxSlots), maxSlots) {
-		for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)+i) {
-			if i == 0 || m.PerSlot {
-				all = append(all, m)
-			}
-		}
-	}
-	return all
-}
-
-const notLocal = "it keeps no data on a node"
-
-// whyOmitted says why a mount of a service does not bring its data into a snapshot, or returns "".
-func whyOmitted(v *store.View, s *swarmv1.Service, m localvolume.Mount) string {
-	r := cmp.Or(volumes.Get(v, m.Name), &localvolume.Record{})
-	volumeOptsOut := slices.ContainsFunc(containerOf(s).GetMounts(), func(given *swarmv1.Mount) bool {
-		return given.GetSource() == m.Name && snapshot.OptsOut(given.GetVolumeOptions().GetLabels())
-	})
-	mayExist := r.Created || r.Unverified || r.State == localvolume.Ambiguous ||
-		slices.ContainsFunc(volumes.Occupants(v, r.Node.ID, m.Name), tasks.Running)
-	switch {
-	case snapshot.OptsOut(labelsOf(s)), volumeOptsOut:
-		return "it has opted out"
-	case r.State == localvolume.Shared:
-		return notLocal
-	case !m.NeedsHome, r.PerNode, r.SeparateCopy(nameOf(s)) != nil:
-		return "each node has its own"
-	case !m.Writes && r.Stack != "" && r.Stack != stackOf(s) && v.Services.ByName(r.Owner) != nil:
-		return "it belongs to the stack " + r.Stack
-	case !mayExist:
-		return "it has no data yet"
-	}
-	return ""
-}
-
-func addHomes(v *store.View, m *catalog.Manifest, names []string) error {
-	byNode := map[string]*catalog.Home{}
-	for _, name := range names {
-		r := volumes.Get(v, name)
-		switch {
-		case r.State != localvolume.Placed, r.Unverified:
-			return fmt.Errorf("%s has no verified current copy; see skep doctor", name)
-		case tasks.NodeDown(v.Nodes.Get(r.Node.ID)):
-			return fmt.Errorf("%s is on %s, which is down", name, r.Node)
-		case r.Move != nil:
-			return fmt.Errorf("%s is being moved", name)
-		case byNode[r.Node.ID] == nil:
-			byNode[r.Node.ID] = &catalog.Home{Hostname: r.Node.Hostname}
-			m.Homes = append(m.Homes, byNode[r.Node.ID])
-		}
-		byNode[r.Node.ID].Volumes = append(byNode[r.Node.ID].Volumes, name)
-	}
-	return nil
 }
 
 // maxStandbyAge is the age up to which a standby is fresh enough to be the source of a snapshot.

@@ -137,13 +137,10 @@ func equal(t *testing.T, got, want any) {
 }
 
 func TestCollect_hasAllDataWithAHome_andNamesTheRest(t *testing.T) {
-	m, err := contents.Collect(shop(t).View(), "shop")
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := shop(t).mustCollect()
 	equal(t, m.Homes, []*catalog.Home{{Hostname: "n2", Volumes: []string{"/srv/files", "shop_db.1-ab", "shop_rows"}}})
 	equal(t, m.Omitted, map[string]string{
-		"shop_tmp": "it has opted out", "/mnt/logs": "each node has its own", "nas": "it keeps no data on a node",
+		"shop_tmp": "it has opted out", "/mnt/logs": "it has no data yet", "nas": "it is on network storage, or belongs to a plugin",
 	})
 	equal(t, m.Objects.StoreSnapshot, saved(t).Objects.StoreSnapshot)
 }
@@ -151,7 +148,7 @@ func TestCollect_hasAllDataWithAHome_andNamesTheRest(t *testing.T) {
 func TestCollect_failsWithoutAHome(t *testing.T) {
 	s := shop(t)
 	s.powerOff("n2")
-	if _, err := contents.Collect(s.View(), "shop"); err == nil || !strings.Contains(err.Error(), "n2, which is down") {
+	if _, err := s.collect(); err == nil || !strings.Contains(err.Error(), "n2, which is down") {
 		t.Fatal(err)
 	}
 }

@@ -51,6 +51,9 @@ func (p *Plan) addLoad(l *Load, node *swarmv1.Node) {
 		p.refuse("%s can only go to a node that meets all of these: %s; see docker node ls, and docker node update "+
 			"--label-add", words.List(l.Names), strings.Join(needs, ", "))
 	}
+	for _, name := range l.Names { // a directory without a home has no record that names its users
+		p.checkUsers(l.Node.ID, name)
+	}
 	p.Loads = append(p.Loads, l)
 	p.say("put %s on %s (%s); any data of that name stays as an older copy", words.List(l.Names), l.Node, units.BytesSize(float64(l.Size)))
 }
@@ -88,9 +91,14 @@ func (p *Plan) checkIdle(r *localvolume.Record) {
 	if p.rehearsal != nil && r.Stack != "" && r.Stack != p.rehearsal.to {
 		p.refuse("%s belongs to the stack %s; choose another name", r.Name, r.Stack)
 	}
-	for _, t := range volumes.Occupants(p.view, r.Node.ID, r.Name) {
+	p.checkUsers(r.Node.ID, r.Name)
+}
+
+// checkUsers refuses data that a service outside of the restored stacks uses on a node.
+func (p *Plan) checkUsers(nodeID, name string) {
+	for _, t := range volumes.Occupants(p.view, nodeID, name) {
 		if user := p.view.Services.Get(t.GetServiceId()); user != nil && tasks.Wanted(t) && !slices.Contains(p.Present, user) {
-			p.refuse("%s uses %s too, and is not restored; stop it first", nameOf(user), r.Name)
+			p.refuse("%s uses %s too, and is not restored; stop it first", nameOf(user), name)
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -163,7 +164,7 @@ func (p *Plan) addService(m *catalog.Manifest, s *swarmv1.Service) {
 	}
 	p.skipJobs(m, s)
 	p.dropLostMachines(s)
-	p.mounts[s] = mountsOf(s)
+	p.mounts[s] = snapshot.MountsOfSlots(s)
 	others := slices.DeleteFunc(slices.Collect(p.view.Services.All()), func(o *swarmv1.Service) bool { return slices.Contains(p.Present, o) })
 	if port, owner := tasks.TakenPort(s.GetId(), s.GetSpec().GetEndpoint().GetPorts(), slices.Values(others)); owner != nil {
 		p.refuse("service %s needs port %d, which %s has", nameOf(s), port.GetPublishedPort(), nameOf(owner))
@@ -176,7 +177,7 @@ func (p *Plan) addService(m *catalog.Manifest, s *swarmv1.Service) {
 // keepPresent gives a saved service what does not go back: the protection of its data, and the login to its registry.
 func keepPresent(s, present *swarmv1.Service) {
 	s.Id = present.GetId()
-	for _, label := range []string{skeplabel.Standby, skeplabel.Failover, skeplabel.Snapshot} {
+	for _, label := range []string{skeplabel.Standby, skeplabel.Failover, skeplabel.Snapshot, skeplabel.SnapshotSkip} {
 		if labelsOf(s)[label] = labelsOf(present)[label]; labelsOf(s)[label] == "" {
 			delete(labelsOf(s), label)
 		}

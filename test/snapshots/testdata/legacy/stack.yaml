@@ -1,0 +1,9 @@
+# A stack of docker stack deploy, as after a takeover: its directory has no home.
+version: "3.8"
+services:
+  web:
+    image: tiny:1
+    command: tiny show /path/row
+    volumes: ["/srv/legacy:/path"]
+    deploy:
+      placement: {constraints: [node.hostname==n1]}
