@@ -118,13 +118,17 @@ func (c *Client) Receivers(ctx context.Context) ([]receiver.Queue, error) {
 	return call[[]receiver.Queue](ctx, c, get(receiver.Path, nil))
 }
 
-// AddReceiver stores a receiver if it accepts a test message.
+// AddReceiver stores a receiver if it accepts a test message. A slow server may take minutes.
 func (c *Client) AddReceiver(ctx context.Context, r receiver.Receiver) (name string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, receiver.MaxSendTime+defaultTimeout)
+	defer cancel()
 	return call[string](ctx, c, post(receiver.Path, nil, r))
 }
 
-// TestReceiver sends a test message to a receiver.
+// TestReceiver sends a test message to a receiver. A slow server may take minutes.
 func (c *Client) TestReceiver(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, receiver.MaxSendTime+defaultTimeout)
+	defer cancel()
 	return c.do(ctx, post(receiver.Path+"/"+name+"/test", nil, nil))
 }
 

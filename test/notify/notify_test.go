@@ -27,7 +27,7 @@ func TestFaults_giveOneMessageEachAndOneAtTheirEnd(t *testing.T) {
 	shown += s.Run("! $SKEP notify rm http://" + hub + "/hook/" + token)
 	s.Run("$SKEP notify add --heartbeat http://" + hub + "/heartbeat/" + token + " && $SKEP notify test heartbeat")
 	s.Run("$SKEP notify add http://" + hub + "/late/" + token)
-	s.hangs.Store(true)
+	s.fails.Store(true)
 
 	night := time.Now().UTC().Add(25 * time.Second).Truncate(time.Minute).Add(time.Minute)
 	s.service(fmt.Sprintf("--name nightly --constraint node.hostname==n2 --mode replicated-job --restart-condition none "+
@@ -38,9 +38,9 @@ func TestFaults_giveOneMessageEachAndOneAtTheirEnd(t *testing.T) {
 	s.Crash("n1", "n4")
 	causes := []string{".*nightly", ".*loop", "The disk with /run/skep on n3", "Node n1 ", "Node n4 "}
 	s.await(began, "Fault", causes[1:]...)
-	s.Until("$SKEP doctor | grep 'receiver webhook-2 fails: no answer'")
+	s.Until("$SKEP doctor | grep 'receiver webhook-2 fails: the server answers 503'")
 	shown += s.Run("$SKEP notify ls; $SKEP notify ls --json; $SKEP doctor; docker secret ls")
-	s.hangs.Store(false)
+	s.fails.Store(false)
 	s.Boot("n1", "n4")
 	s.await(night, "Fault", causes[0])
 
@@ -52,7 +52,7 @@ func TestFaults_giveOneMessageEachAndOneAtTheirEnd(t *testing.T) {
 		s.wantCounts(len(causes), anything)
 	}
 	s.Eventually(func() error {
-		return shellswarm.Check(int(s.late.Load()) == len(s.received()), "the receiver that hung lacks messages")
+		return shellswarm.Check(int(s.late.Load()) == len(s.received()), "the receiver that failed lacks messages")
 	})
 	if n := s.heartbeats.Load(); n < 6 {
 		t.Errorf("got %d heartbeats", n)

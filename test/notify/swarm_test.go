@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"path/filepath"
 	"regexp"
@@ -38,7 +37,7 @@ type swarm struct {
 	*shellswarm.Swarm
 
 	heartbeats, late atomic.Int32
-	hangs            atomic.Bool // the webhook /late
+	fails            atomic.Bool // the webhook /late
 
 	mu       sync.Mutex // guards messages
 	messages []message
@@ -73,9 +72,9 @@ func mailURL(scheme, password string) string {
 func (s *swarm) serveWebhooks() {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /heartbeat/", func(http.ResponseWriter, *http.Request) { s.heartbeats.Add(1) })
-	mux.HandleFunc("POST /late/", func(_ http.ResponseWriter, r *http.Request) {
-		if _, _ = io.Copy(io.Discard, r.Body); s.hangs.Load() {
-			<-r.Context().Done()
+	mux.HandleFunc("POST /late/", func(w http.ResponseWriter, _ *http.Request) {
+		if s.fails.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
 			return
 		}
 		s.late.Add(1)

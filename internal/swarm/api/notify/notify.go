@@ -6,15 +6,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/api/notify/ledger"
 	"github.com/skep/skep/internal/swarm/api/notify/receiver"
@@ -23,138 +19,206 @@ import (
 	"github.com/skep/skep/internal/swarm/model/resource"
 )
 
-// SecretName is the name of the private record with the receivers.
-const SecretName = resource.PrivatePrefix + "notify"
-
-const stateKind, stateName = "skep.notify", "skep.notify/state"
-
-// maxWaiting is the number of messages that wait for one receiver. Beyond it, the oldest is dropped.
-const maxWaiting = 30
+// writeTimeout limits a write of the state. It is shorter than the pause between two reports.
+const writeTimeout = 10 * time.Second
 
 // Notifier sends the messages of one manager.
+//
+// Each report of the doctor begins a round, which queues the news and starts at most one attempt for each receiver. An
+// attempt may last many rounds. It has its own goroutine, so it holds up only the messages of its own receiver. All
+// other work, and all unexported fields, belong to the loop that Run starts.
 type Notifier struct {
 	Store   func() *store.Store // returns nil without a manager
 	Control func(context.Context) (swarmv1.ControlClient, error)
-	Send    func(context.Context, receiver.Receiver, receiver.Message) error
+	Send    func(context.Context, receiver.Receiver, receiver.Message) (receiver.Refusals, error)
 
 	// shared is the leader's state, and alone is about this manager's lack of a leader, which cannot be stored.
 	shared, alone state
-	stored        []byte // shared, as it was last read
+	// read is the record of shared as it was last read, and written is the value of the last write, even if that has failed.
+	read, written []byte
+	// mayWrite is true if this manager leads, and no write has failed in this round.
+	mayWrite bool
+
+	running map[slot]*delivery
+	ended   chan *delivery
+	workers sync.WaitGroup
 }
 
-// state is what the next leader needs to neither repeat nor forget a message.
-type state struct {
-	Ledger ledger.Ledger
-	Queues []receiver.Queue // sorted by name
+// slot identifies a queue. It has at most one delivery at a time.
+type slot struct {
+	state *state
+	name  string
 }
 
-// Run handles the reports of watch, which is [doctor.Doctor.Watch], until ctx is done. A round takes less time than
-// the pause between two reports, so a receiver that hangs delays none.
+// delivery is an attempt that has been started.
+type delivery struct {
+	slot    slot
+	attempt receiver.Attempt
+	cancel  context.CancelFunc
+
+	// These are the results of Send.
+	refused receiver.Refusals
+	err     error
+}
+
+// Run handles the reports of watch, which is [doctor.Doctor.Watch], until ctx is done. It never blocks watch.
 func (n *Notifier) Run(ctx context.Context, watch func(context.Context, func(doctor.Report))) {
-	var round sync.WaitGroup
-	defer round.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer n.workers.Wait()
+	defer cancel()
+	n.running = map[slot]*delivery{}
+	n.ended = make(chan *delivery)
+	reports := make(chan doctor.Report, 1) // a new report replaces one that still waits
+	n.workers.Go(func() { n.loop(ctx, reports) })
 	watch(ctx, func(report doctor.Report) {
-		round.Wait()
-		if replica := n.Store(); replica != nil {
-			round.Go(func() { n.handle(ctx, replica.View(), report) })
+		select {
+		case <-reports:
+		default:
+		}
+		reports <- report
+	})
+}
+
+func (n *Notifier) loop(ctx context.Context, reports <-chan doctor.Report) {
+	for {
+		select {
+		case report := <-reports:
+			n.beginRound(ctx, report)
+		case d := <-n.ended:
+			n.record(d)
+		case <-ctx.Done():
+			return
+		}
+		n.save(ctx)
+	}
+}
+
+func (n *Notifier) beginRound(ctx context.Context, report doctor.Report) {
+	n.mayWrite = false
+	replica := n.Store()
+	if replica == nil {
+		return
+	}
+	view := replica.View()
+	n.cancelObsolete(Receivers(view))
+	isForLeader := func(f finding.Finding) bool { return !report.HasNoLeader || f.Check != finding.Quorum || f.Node != "" }
+	ownFindings := slices.DeleteFunc(slices.Clone(report.Findings), isForLeader)
+	n.advance(ctx, view, &n.alone, doctor.Report{Findings: ownFindings})
+	if !report.IsLeader || view.Secrets.ByName(SecretName) == nil {
+		return
+	}
+	n.mayWrite = true
+	n.refresh(view)
+	n.advance(ctx, view, &n.shared, report)
+}
+
+// cancelObsolete ends the deliveries to receivers that have been removed or replaced.
+func (n *Notifier) cancelObsolete(receivers map[string]receiver.Receiver) {
+	for key, d := range n.running {
+		if !receivers[key.name].IsSame(d.attempt.Receiver) {
+			d.cancel()
+			delete(n.running, key)
+		}
+	}
+}
+
+// advance queues the news in a report, and starts the attempts that are due.
+func (n *Notifier) advance(ctx context.Context, view *store.View, s *state, report doctor.Report) {
+	now := time.Now().UTC()
+	receivers := Receivers(view)
+	s.updateQueues(receivers)
+	entries, news := ledger.Decide(s.Ledger, report, now)
+	s.Ledger = entries
+	// The silence of the heartbeat is the only way to tell that no message gets out.
+	beats := report.IsLeader && !s.isCutOff(receivers)
+	for i := range s.Queues {
+		q := &s.Queues[i]
+		to := receivers[q.Name]
+		if to.IsHeartbeat && !beats {
+			continue
+		}
+		if news != "" && !to.IsHeartbeat {
+			q.Add(Message(view, news))
+		}
+		key := slot{state: s, name: q.Name}
+		attempt, isDue := q.Next(to, now)
+		if isDue && n.running[key] == nil {
+			n.start(ctx, key, attempt)
+		}
+	}
+}
+
+// start begins a delivery. It goes on if the manager stops leading: the server may have the message already, and the
+// manager may lead again.
+func (n *Notifier) start(ctx context.Context, key slot, attempt receiver.Attempt) {
+	ctx, cancel := context.WithCancel(ctx)
+	d := &delivery{slot: key, attempt: attempt, cancel: cancel}
+	n.running[key] = d
+	n.workers.Go(func() {
+		defer cancel()
+		d.refused, d.err = n.Send(ctx, attempt.Receiver, attempt.Message)
+		select {
+		case n.ended <- d:
+		case <-ctx.Done():
 		}
 	})
 }
 
-func (n *Notifier) handle(ctx context.Context, view *store.View, report doctor.Report) {
-	isForLeader := func(f finding.Finding) bool { return !report.HasNoLeader || f.Check != finding.Quorum || f.Node != "" }
-	n.alone = n.advance(ctx, view, n.alone, doctor.Report{Findings: slices.DeleteFunc(slices.Clone(report.Findings), isForLeader)})
-	record := view.Resources.ByName(stateName)
-	if !report.IsLeader || view.Secrets.ByName(SecretName) == nil {
+// record applies the results of a delivery to its queue, unless the receiver has been removed or replaced.
+func (n *Notifier) record(d *delivery) {
+	if replica := n.Store(); replica != nil {
+		view := replica.View()
+		n.cancelObsolete(Receivers(view))
+		n.refresh(view)
+	}
+	if n.running[d.slot] != d {
 		return
 	}
-	// While writes fail, the state in memory is ahead of the record: a leader with a full disk must still send, and once.
-	if value := record.GetPayload().GetValue(); !bytes.Equal(value, n.stored) {
-		n.shared, n.stored = load(view), value
+	delete(n.running, d.slot)
+	if q := d.slot.state.queue(d.slot.name); q != nil {
+		q.Record(d.attempt, d.refused, d.err, time.Now().UTC())
 	}
-	n.shared = n.advance(ctx, view, n.shared, report)
-	// The write comes last, because a duplicate is better than a loss.
-	ctx, cancel := context.WithTimeout(ctx, receiver.Timeout)
+}
+
+// refresh loads the shared state if another manager has written it. Otherwise the state in memory is the newer one,
+// because writes may have failed: a leader with a full disk must still send, and once.
+func (n *Notifier) refresh(view *store.View) {
+	value := view.Resources.ByName(stateName).GetPayload().GetValue()
+	if bytes.Equal(value, n.read) {
+		return
+	}
+	if n.written == nil || !bytes.Equal(value, n.written) {
+		n.shared = load(view)
+	}
+	n.read = value
+	n.written = nil
+}
+
+// save stores the shared state if it has changed. After a failure, the next round tries again.
+func (n *Notifier) save(ctx context.Context) {
+	replica := n.Store()
+	if !n.mayWrite || replica == nil || ctx.Err() != nil {
+		return
+	}
+	view := replica.View()
+	n.refresh(view)
+	value, _ := json.Marshal(n.shared) // cannot fail for these types
+	if bytes.Equal(value, n.read) {
+		return
+	}
+	n.written = value
+	if err := n.write(ctx, view.Resources.ByName(stateName), value); err != nil {
+		n.mayWrite = false
+	}
+	n.refresh(replica.View())
+}
+
+func (n *Notifier) write(ctx context.Context, old *swarmv1.Resource, value []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	if control, err := n.Control(ctx); err == nil {
-		value, _ := json.Marshal(n.shared)                                      // cannot fail for these types
-		_ = resource.Replace(ctx, control, stateKind, stateName, record, value) // the next round tries again
+	control, err := n.Control(ctx)
+	if err != nil {
+		return err
 	}
-}
-
-// advance queues the news in a report, and sends each receiver the first message that waits for it.
-func (n *Notifier) advance(ctx context.Context, view *store.View, old state, report doctor.Report) state {
-	receivers := Receivers(view)
-	entries, news := ledger.Decide(old.Ledger, report, time.Now().UTC())
-	next := state{entries, old.queuesOf(receivers)}
-	// The silence of the heartbeat is the only way to tell that no message gets out.
-	works := func(q receiver.Queue) bool { return q.Error == "" && !receivers[q.Name].IsHeartbeat }
-	waits := func(q receiver.Queue) bool { return len(q.Waiting) > 0 }
-	beats := report.IsLeader && (slices.ContainsFunc(next.Queues, works) || !slices.ContainsFunc(next.Queues, waits))
-	var sending sync.WaitGroup
-	for i := range next.Queues {
-		q := &next.Queues[i]
-		to := receivers[q.Name]
-		if news != "" && !to.IsHeartbeat {
-			q.Waiting = append(q.Waiting[max(0, len(q.Waiting)+1-maxWaiting):], Message(view, news))
-		}
-		if len(q.Waiting) > 0 {
-			sending.Go(func() { q.Record(n.Send(ctx, to, q.Waiting[0])) })
-		} else if to.IsHeartbeat && beats {
-			sending.Go(func() { q.Record(n.Send(ctx, to, receiver.Message{})) })
-		}
-	}
-	sending.Wait()
-	return next
-}
-
-// queuesOf returns a queue for each of the receivers, and no other.
-func (s state) queuesOf(receivers map[string]receiver.Receiver) (all []receiver.Queue) {
-	for _, name := range slices.Sorted(maps.Keys(receivers)) {
-		q := receiver.Queue{Name: name}
-		if i := slices.IndexFunc(s.Queues, func(q receiver.Queue) bool { return q.Name == name }); i >= 0 {
-			q = s.Queues[i]
-		}
-		all = append(all, q)
-	}
-	return all
-}
-
-func load(view *store.View) (s state) {
-	_ = json.Unmarshal(view.Resources.ByName(stateName).GetPayload().GetValue(), &s) // without a record, it starts anew
-	return s
-}
-
-// Receivers returns the receivers by their names.
-func Receivers(view *store.View) map[string]receiver.Receiver {
-	return resource.DecodePrivate[receiver.Receiver](view.Secrets.ByName(SecretName))
-}
-
-// Queues returns the queues of all receivers, as the leader has stored them.
-func Queues(view *store.View) []receiver.Queue { return load(view).queuesOf(Receivers(view)) }
-
-// Findings returns a fault for each receiver whose last attempt has failed.
-func Findings(view *store.View) (all []finding.Finding) {
-	for _, q := range Queues(view) {
-		if q.Error != "" {
-			all = append(all, finding.Finding{
-				Check: finding.Notify, Subject: q.Name, Cause: fmt.Sprintf("The receiver %s fails: %s.", q.Name, q.Error),
-				Remedy: "skep keeps trying. Check it with skep notify test " + q.Name + " on the leader, or remove it.",
-			})
-		}
-	}
-	return all
-}
-
-// Message returns a message from the swarm. Swarms have no names, so its ID and its managers tell which one it is.
-func Message(view *store.View, text string) receiver.Message {
-	var managers []string
-	for node := range view.Nodes.ByRole(swarmv1.NodeRole_MANAGER) {
-		managers = append(managers, words.Printable(node.GetDescription().GetHostname()))
-	}
-	slices.Sort(managers)
-	headline, _, _ := strings.Cut(text, "\n")
-	headline, _, _ = strings.Cut(headline, ". ")
-	title := fmt.Sprintf("[swarm %.6s on %s] ", view.Cluster().GetId(), words.List(words.First(managers, 3)))
-	return receiver.Message{Title: title + words.Shorten(headline, 100), Text: text}
+	return resource.Replace(ctx, control, stateKind, stateName, old, value)
 }

@@ -29,6 +29,7 @@ func TestParse_knowsTheURLsThatServicesGiveOut(t *testing.T) {
 
 		"https://app.slack.com/client/s3cret": "", "https://discord.com/channels/s3cret": "", "https://ntfy.sh/": "",
 		"https://api.telegram.org/bot1:s3cret": "", "ntfy.sh/s3cret": "", "discord://s3cret@1": "", "smtp://a:s3cret/@b": "", "": "",
+		"other+https://example.com/s3cret": "", "gotify+https://example.com": "", "teams+smtp://example.com/s3cret": "",
 	} {
 		kind, _, err := receiver.Receiver{URL: url}.Parse()
 		if kind != want || want == "" && !strings.HasSuffix(err.Error(), receiver.Forms) || strings.Contains(fmt.Sprint(err), "s3cret") {
@@ -48,13 +49,13 @@ func TestSend_keepsNamesAsText(t *testing.T) {
 	}))
 	defer server.Close()
 	send := func(url, text string) string {
-		if err := receiver.Send(t.Context(), receiver.Receiver{URL: fmt.Sprintf(url, server.URL)}, receiver.Message{Title: "é", Text: text}); err != nil {
+		if _, err := receiver.Send(t.Context(), receiver.Receiver{URL: fmt.Sprintf(url, server.URL)}, receiver.Message{Title: "é", Text: text}); err != nil {
 			t.Fatal(err)
 		}
 		return <-requests
 	}
 	for url, want := range map[string]string{
-		"%s":                        "{\"title\":\"é\",\"text\":\"@everyone <!here> ```\"}",
+		"%s":                        "{\"text\":\"@everyone <!here> ```\",\"title\":\"é\"}",
 		"ntfy+%s/topic":             "=?utf-8?b?w6k=?=@everyone <!here> ```",
 		"slack+%s/services/x":       "{\"mrkdwn\":false,\"text\":\"é\\n\\n@everyone &lt;!here&gt; ```\",\"unfurl_links\":false}",
 		"discord+%s/api/webhooks/x": "{\"allowed_mentions\":{\"parse\":[]},\"content\":\"```\\né\\n\\n@everyone <!here> '''\\n```\"}",
@@ -97,7 +98,7 @@ func TestSend_failsWithoutQuotingTheURL(t *testing.T) {
 			}
 			fmt.Fprint(conn, answer)
 		})
-		err := receiver.Send(t.Context(), receiver.Receiver{URL: "http://s3cret:s3cret@" + address + "/s3cret?s3cret"}, receiver.Message{})
+		_, err := receiver.Send(t.Context(), receiver.Receiver{URL: "http://s3cret:s3cret@" + address + "/s3cret?s3cret"}, receiver.Message{})
 		if err == nil || strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%q: got %v", answer, err)
 		}
@@ -111,7 +112,7 @@ func TestSend_leavesAServerThatHangs(t *testing.T) {
 			cancel()
 			_, _ = io.Copy(io.Discard, conn)
 		})
-		err := receiver.Send(ctx, receiver.Receiver{URL: scheme + "://" + address + "?from=a@b&to=c@d"}, receiver.Message{})
+		_, err := receiver.Send(ctx, receiver.Receiver{URL: scheme + "://" + address + "?from=a@b&to=c@d"}, receiver.Message{})
 		if !strings.HasPrefix(fmt.Sprint(err), "no answer") {
 			t.Errorf("%s: got %v", scheme, err)
 		}
@@ -139,7 +140,7 @@ func mailServer(t *testing.T, letters chan<- string) string {
 func TestSend_letsNoTitleAddAHeaderToMail(t *testing.T) {
 	letters := make(chan string, 1)
 	to := receiver.Receiver{URL: "smtp://" + mailServer(t, letters) + "?from=a@b&to=c+skep@d,e@f"}
-	if err := receiver.Send(t.Context(), to, receiver.Message{Title: "x\r\nBcc: g@h", Text: "<b>"}); err != nil {
+	if _, err := receiver.Send(t.Context(), to, receiver.Message{Title: "x\r\nBcc: g@h", Text: "<b>"}); err != nil {
 		t.Fatal(err)
 	}
 	letter, err := mail.ReadMessage(strings.NewReader(<-letters))
@@ -152,7 +153,7 @@ func TestSend_letsNoTitleAddAHeaderToMail(t *testing.T) {
 }
 
 func TestSend_givesNoPasswordToAMailServerWithoutTLS(t *testing.T) {
-	err := receiver.Send(t.Context(), receiver.Receiver{URL: "smtp://a:s3cret@" + mailServer(t, nil) + "?from=a@b&to=c@d"}, receiver.Message{})
+	_, err := receiver.Send(t.Context(), receiver.Receiver{URL: "smtp://a:s3cret@" + mailServer(t, nil) + "?from=a@b&to=c@d"}, receiver.Message{})
 	if !strings.Contains(fmt.Sprint(err), "does not support STARTTLS") {
 		t.Errorf("got %v", err)
 	}
