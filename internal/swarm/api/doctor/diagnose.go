@@ -27,6 +27,8 @@ type diagnosis struct {
 	byManagers map[topic]bool
 	// hidden is the result of hiddenNodes.
 	hidden map[string]bool
+	// hasLeader is set if a manager follows a leader.
+	hasLeader bool
 }
 
 // topic is a kind of problem on the node with a hostname.
@@ -59,7 +61,7 @@ func Diagnose(facts Facts) Report {
 		d.checkMember(m)
 		d.summarize(m, named[m.Hostname] || len(d.report.Findings) > before)
 	}
-	d.checkCoverage()
+	d.noteUnprobedPaths()
 	if d.Swarm == nil {
 		d.unchecked(finding.Quorum, "", "Other nodes, the quorum, clocks, services and backups were not examined.",
 			"Run skep doctor on a manager that is active.")
@@ -72,6 +74,7 @@ func Diagnose(facts Facts) Report {
 	d.checkSigning()
 	d.checkBackup()
 	d.checkSnapshots()
+	d.cover()
 	return d.report
 }
 
@@ -113,20 +116,19 @@ func (d *diagnosis) summarize(m Member, faulty bool) {
 func (d *diagnosis) checkQuorum() {
 	var managers []Member
 	var leader *RaftFacts
-	followed := false
 	for _, m := range d.Nodes {
 		if !m.Manager {
 			continue
 		}
 		managers = append(managers, m)
 		if raft := m.raft(); raft != nil && raft.Leader != "" {
-			followed = true
+			d.hasLeader = true
 			if raft.Leader == m.ID {
 				leader = raft
 			}
 		}
 	}
-	if !followed {
+	if !d.hasLeader {
 		isLost := func(m Member) bool { return m.raft() == nil && !m.ShutsDown }
 		shutsDown := func(m Member) bool { return m.ShutsDown }
 		isReboot := slices.ContainsFunc(managers, shutsDown) && !slices.ContainsFunc(managers, isLost)
@@ -172,6 +174,7 @@ func (d *diagnosis) addManagersFindings() {
 		for _, f := range m.Facts.Findings {
 			if m.isAboutOther(f) && !added[f] {
 				added[f], d.byManagers[topic{f.Check, f.Node}] = true, true
+				f.Scope = finding.Scope{Kind: finding.InManagers, Node: f.Node}
 				d.add(f)
 			}
 		}
@@ -195,8 +198,8 @@ func (m Member) raft() *RaftFacts {
 	return m.Facts.Raft
 }
 
-// checkCoverage says which paths between nodes were left out.
-func (d *diagnosis) checkCoverage() {
+// noteUnprobedPaths says which paths between nodes were left out.
+func (d *diagnosis) noteUnprobedPaths() {
 	var sampled, skipped bool
 	probed := map[pathprobe.Kind]bool{}
 	for _, m := range d.Nodes {

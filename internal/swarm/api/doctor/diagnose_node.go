@@ -33,9 +33,18 @@ func (d *diagnosis) checkMember(m Member) {
 	}
 	d.checkState(m)
 	for _, f := range m.Facts.Findings {
-		if !m.isAboutOther(f) && !d.byManagers[topic{f.Check, m.Hostname}] {
-			// Neither a node's clock nor its marks may decide when a message is sent.
-			d.add(finding.Finding{Check: f.Check, Node: m.Hostname, Peer: f.Peer, Subject: f.Subject, Cause: f.Cause, Remedy: f.Remedy})
+		if m.isAboutOther(f) {
+			continue
+		}
+		// Neither a node's clock nor its marks may decide when a message is sent.
+		own := finding.Finding{
+			Check: f.Check, Node: m.Hostname, Peer: f.Peer, Subject: f.Subject, Scope: m.postedScope(f),
+			Cause: f.Cause, Remedy: f.Remedy,
+		}
+		if d.byManagers[topic{f.Check, m.Hostname}] {
+			d.report.Included = append(d.report.Included, own.Key())
+		} else {
+			d.add(own)
 		}
 	}
 	for _, f := range m.Facts.Notes {
@@ -68,9 +77,11 @@ func (d *diagnosis) checkPresence(m Member) {
 	case m.Down, m.ShutsDown:
 		d.checkAbsence(m)
 	case m.Outcome == Silent:
-		d.faultOf("node "+m.ID, finding.Node, name,
-			fmt.Sprintf("Node %s at %s does not answer the manager %s.", name, m.Address, d.Swarm.Examiner),
-			"Run skep doctor there: its skep may be stopped, locked, frozen or overloaded, or cut off from this manager.")
+		d.add(finding.Finding{
+			Check: finding.Node, Node: name, Subject: finding.OfNode(m.ID), Scope: m.presence(),
+			Cause:  fmt.Sprintf("Node %s at %s does not answer the manager %s.", name, m.Address, d.Swarm.Examiner),
+			Remedy: "Run skep doctor there: its skep may be stopped, locked, frozen or overloaded, or cut off from this manager.",
+		})
 	case m.Outcome == Garbled:
 		d.fault(finding.Node, name, fmt.Sprintf("Node %s has sent an invalid report.", name),
 			"Run skep doctor there, and read the log of its skep.")
@@ -92,7 +103,7 @@ func (d *diagnosis) checkPresence(m Member) {
 func (d *diagnosis) checkAbsence(m Member) {
 	name, consequences := m.Hostname, d.Swarm.Consequences[m.ID]
 	f := finding.Finding{
-		Check: finding.Node, Node: name, Subject: "node " + m.ID, Since: m.Changed,
+		Check: finding.Node, Node: name, Subject: finding.OfNode(m.ID), Scope: m.presence(), Since: m.Changed,
 		IsReboot: (m.ShutsDown || m.Drained) && !d.Swarm.Outages[m.ID],
 		Cause:    fmt.Sprintf("Node %s at %s is down: the leader gets no heartbeats.", name, m.Address),
 		Remedy:   "Start the machine, and run skep doctor there; after a restore or new addresses, run skep reconnect.",
@@ -229,18 +240,20 @@ func (d *diagnosis) checkClock(m Member) {
 const diskRemedy = "Free space there, or enlarge the disk; docker system df shows what the engine uses."
 
 func (d *diagnosis) checkDisk(name string, disk Disk) {
-	space := fmt.Sprintf("The disk with %s on %s is %.0f%% full: %d MiB are free.", disk.Dir, name, disk.Used,
-		disk.Free>>20)
+	f := finding.Finding{Check: finding.Disk, Node: name, Subject: disk.Dir, Scope: diskScope(name, disk)}
 	switch {
 	case disk.Error != "":
 		d.unchecked(finding.Disk, name, fmt.Sprintf("The disk with %s on %s was not measured: %s.", disk.Dir, name,
 			disk.Error),
 			"Check it with df there.")
 	case disk.Used >= nearlyFull:
-		d.faultOf(disk.Dir, finding.Disk, name, space, diskRemedy)
+		f.Cause = fmt.Sprintf("The disk with %s on %s is %.0f%% full: %d MiB are free.", disk.Dir, name, disk.Used, disk.Free>>20)
+		f.Remedy = diskRemedy
+		d.add(f)
 	case disk.InodesUsed >= full:
-		d.faultOf(disk.Dir, finding.Disk, name, fmt.Sprintf("The disk with %s on %s has hardly any free inodes.", disk.Dir, name),
-			"Remove files there, such as unused images.")
+		f.Cause = fmt.Sprintf("The disk with %s on %s has hardly any free inodes.", disk.Dir, name)
+		f.Remedy = "Remove files there, such as unused images."
+		d.add(f)
 	}
 }
 
@@ -263,6 +276,7 @@ func (d *diagnosis) checkPaths(m Member) {
 		}
 		if f, faulty := p.Finding(m.Hostname); faulty {
 			f.Subject = p.PortName()
+			f.Scope = pathScope(m.Hostname, f.Peer, p)
 			d.add(f)
 		} else if p.State() == pathprobe.Untested {
 			d.unchecked(finding.Path, m.Hostname,

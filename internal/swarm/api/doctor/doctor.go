@@ -77,14 +77,17 @@ type EngineStatus struct {
 // Doctor examines its node and the swarm. It is safe for concurrent use.
 type Doctor struct {
 	cfg     Config
+	started time.Time
 	surveys singleflight.Group // concurrent examinations share their probes
 
-	lastEngine *EngineFacts                      // nil until the engine has answered; only Run uses it
-	engine     atomic.Pointer[EngineStatus]      // the last result of Run
-	faults     atomic.Pointer[[]finding.Finding] // of the last report of Watch
+	lastEngine   *EngineFacts                      // nil until the engine has answered; only Run uses it
+	engine       atomic.Pointer[EngineStatus]      // the last result of Run
+	swarmModeOff atomic.Bool                       // a ping of Run has shown that, so engine is empty
+	faults       atomic.Pointer[[]finding.Finding] // of the last report of Watch
 
-	mu      sync.Mutex // guards watched
+	mu      sync.Mutex // guards watched and gaps
 	watched []watchedPath
+	gaps    pathprobe.Survey // the last survey without its paths
 }
 
 // localTimeout limits the examination of one node.
@@ -93,7 +96,7 @@ const localTimeout = pathprobe.Timeout + 700*time.Millisecond
 // New returns a Doctor.
 func New(cfg Config) *Doctor {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	return &Doctor{cfg: cfg}
+	return &Doctor{cfg: cfg, started: time.Now(), gaps: pathprobe.Survey{Error: "the first probes have not ended"}}
 }
 
 // Examine examines the swarm if this node runs a manager, and otherwise this node. It needs no leader.
@@ -120,10 +123,11 @@ func (d *Doctor) NodeFacts(ctx context.Context, quick bool) NodeFacts {
 
 // ownFacts examines this node.
 func (d *Doctor) ownFacts(ctx context.Context, quick bool) NodeFacts {
-	f := NodeFacts{Version: d.cfg.Version, SharedFlags: d.cfg.SharedFlags, Began: time.Now()}
+	f := NodeFacts{Version: d.cfg.Version, SharedFlags: d.cfg.SharedFlags, Started: d.started, Began: time.Now()}
 	var engine EngineStatus
 	if quick {
-		engine, f.Survey = d.lastProbes()
+		engine = *cmp.Or(d.engine.Load(), &EngineStatus{})
+		f.Survey = d.lastSurvey()
 	} else {
 		engine, f.Survey = d.probe(ctx)
 	}
@@ -134,6 +138,7 @@ func (d *Doctor) ownFacts(ctx context.Context, quick bool) NodeFacts {
 		f.Hostname, _ = os.Hostname() // a report without a name is still of use
 	}
 	f.Engine = engineFacts(engine, local)
+	f.Engine.SwarmModeOff = quick && d.swarmModeOff.Load()
 	f.CertificateFrom, f.CertificateTo = d.cfg.Node.CertificateValidity()
 	f.Raft = raftFacts(d.cfg.Node.Members())
 	f.LacksRestic = d.cfg.HasRestic != nil && !d.cfg.HasRestic()
@@ -153,7 +158,7 @@ func (d *Doctor) probe(ctx context.Context) (_ EngineStatus, found pathprobe.Sur
 	defer cancel()
 	surveyed := d.surveys.DoChan("", func() (any, error) {
 		survey := d.survey(context.WithoutCancel(ctx), true) // ends after pathprobe.Timeout
-		d.remember(survey.Paths, false)
+		d.remember(survey, false)
 		return survey, nil
 	})
 	engine := d.cfg.Engine(ctx)
@@ -170,16 +175,6 @@ func (d *Doctor) probe(ctx context.Context) (_ EngineStatus, found pathprobe.Sur
 	}
 	found.Paths = slices.Clone(found.Paths) // shared with concurrent examinations
 	return engine, found
-}
-
-// lastProbes returns the engine's status and the faulty paths as Run has found them.
-func (d *Doctor) lastProbes() (_ EngineStatus, found pathprobe.Survey) {
-	for _, p := range d.Paths() {
-		if p.Faulty {
-			found.Paths = append(found.Paths, p.Path)
-		}
-	}
-	return *cmp.Or(d.engine.Load(), &EngineStatus{}), found
 }
 
 func engineFacts(e EngineStatus, local node.Local) EngineFacts {

@@ -49,6 +49,9 @@ func runScenarios(t *testing.T, scenarios []scenario) {
 						t.Errorf("a fault lacks a key of its own, or a start: %+v", f)
 					}
 					keys[f.Key()] = true
+					if f.ScopeOrDefault() == (finding.Scope{}) {
+						t.Errorf("a fault has no scope, so it could never end: %+v", f)
+					}
 				}
 				want(t, "notes", report.Notes, c.notes...)
 				aboutWireGuard := func(f finding.Finding) bool { return strings.Contains(f.Cause, "WireGuard") }

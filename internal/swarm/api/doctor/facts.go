@@ -26,6 +26,8 @@ type Report struct {
 	IsLeader, HasNoLeader bool `json:"-"`
 	// Included has the keys of the faults that are only told as a part of another, such as that of a dead node.
 	Included []string `json:"-"`
+	// Coverage says what was found well, and what no longer exists. Only that ends a fault.
+	Coverage finding.Coverage `json:"-"`
 }
 
 // NodeSummary describes a node in a Report.
@@ -65,6 +67,8 @@ type SwarmFacts struct {
 	Outages      map[string]bool
 	// WithoutLeader has sentences about what else is wrong if the swarm has no leader.
 	WithoutLeader []string
+	// Coverage has the verdicts of services and their data.
+	Coverage finding.Coverage
 }
 
 // Member is a node as the store has it, and its answer.
@@ -72,6 +76,7 @@ type Member struct {
 	ID, Hostname, Address string
 	Manager               bool
 	Down, Drained         bool
+	Ready                 bool      // the present leader gets its heartbeats
 	ShutsDown             bool      // from the announcement of its shutdown until its return
 	Changed               time.Time // of its record
 	DiskNearlyFull        bool
@@ -107,6 +112,7 @@ type NodeFacts struct {
 	// Began and Ended are the times of the examination, by the node's clock.
 	Began, Ended                   time.Time
 	CertificateFrom, CertificateTo time.Time  `json:",omitzero"`
+	Started                        time.Time  `json:",omitzero"`  // of the daemon; zero from earlier releases
 	Raft                           *RaftFacts `json:",omitempty"` // nil if no manager runs
 	Engine                         EngineFacts
 	Disks                          []Disk // that of the state directory first
@@ -135,6 +141,8 @@ type EngineFacts struct {
 	Version string
 	// InSwarm is set if the engine's own swarm mode is on, and SameSwarm if that has the managers of this node.
 	InSwarm, SameSwarm bool `json:",omitempty"`
+	// SwarmModeOff is set if the engine has only answered a ping, which has shown that its swarm mode is off.
+	SwarmModeOff bool `json:",omitempty"`
 }
 
 // Disk is the file system of a directory.

@@ -38,6 +38,7 @@ func failoverFindings(v *store.View, now time.Time) (faults, notes []finding.Fin
 				Check: finding.Volume, Subject: "writes before failover " + f.ID, Remedy: keptWritesRemedy(f, places), DeletesData: true,
 				Cause: fmt.Sprintf("Node %s has the copy of %s that a failover has given up. Any writes there from after %s are missing from the current data: %s.",
 					f.From, f.Owner, utc(f.DataTime), words.List(places)),
+				Scope: finding.Scope{Kind: finding.InStore, Node: memberOf(v.Nodes.Get(f.From.ID)).Hostname},
 			})
 		}
 	}
@@ -49,6 +50,7 @@ func failoverFindings(v *store.View, now time.Time) (faults, notes []finding.Fin
 			faults = append(faults, finding.Finding{
 				Check: finding.Volume, Subject: "failover of " + owner, Remedy: "Mend the cause, or remove failover: auto.",
 				Cause: fmt.Sprintf("The %s would not fail over by itself: %v.", owner, obstacles[name]),
+				Scope: ownerScope(finding.InFailover, ownerOfVolume(volumes.Users(v), name)),
 			})
 		}
 	}

@@ -70,6 +70,7 @@ type machine struct {
 	engineFrozen bool
 	lacksRestic  bool
 	refuses      bool        // connections to its manager
+	swarmModeOff atomic.Bool // by the engine's ping
 	tunnelClosed atomic.Bool // drops incoming probes
 }
 
@@ -131,10 +132,11 @@ func (s *swarm) add(number int, manages bool) {
 func (m *machine) start() {
 	m.Doctor = doctor.New(doctor.Config{
 		Node: m, Tunnels: m, Version: m.version, Engine: m.examineEngine, Dial: m.swarm.dialManager,
-		Findings:  func() []finding.Finding { return slices.Clone(m.posted) },
-		Dirs:      func() []string { return m.dirs },
-		Logger:    m.logger,
-		HasRestic: func() bool { return !m.lacksRestic },
+		Findings:       func() []finding.Finding { return slices.Clone(m.posted) },
+		Dirs:           func() []string { return m.dirs },
+		Logger:         m.logger,
+		SwarmModeIsOff: func(context.Context) bool { return m.swarmModeOff.Load() },
+		HasRestic:      func() bool { return !m.lacksRestic },
 	})
 }
 

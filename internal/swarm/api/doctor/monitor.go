@@ -14,7 +14,7 @@ import (
 const reportInterval = 15 * time.Second
 
 // Watch calls onReport at intervals until ctx is done. Only the leader, and a manager that has no leader, examine the
-// swarm for that. On all other nodes the report is empty. The next examination waits until onReport has returned.
+// swarm for that. On all other nodes the report has no findings. The next examination waits until onReport has returned.
 func (d *Doctor) Watch(ctx context.Context, onReport func(Report)) {
 	for backoff.Sleep(ctx, reportInterval) == nil {
 		var report Report
@@ -22,6 +22,8 @@ func (d *Doctor) Watch(ctx context.Context, onReport func(Report)) {
 		if raft != nil && (raft.Leader == "" || raft.Leader == d.cfg.Node.Local().NodeID) {
 			report = d.examine(ctx, true)
 			report.IsLeader, report.HasNoLeader = raft.Leader != "", raft.Leader == ""
+		} else if raft != nil {
+			report.Coverage.Record(finding.Scope{Kind: finding.InLeader}, true)
 		}
 		d.faults.Store(new(slices.Clone(report.Findings)))
 		if ctx.Err() == nil {

@@ -130,7 +130,9 @@ func plainEngineFinding(view *store.View, n *swarmv1.Node) finding.Finding {
 func (d *Doctor) watchEngine(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, localTimeout)
 	defer cancel()
-	if d.cfg.SwarmModeIsOff != nil && d.cfg.SwarmModeIsOff(ctx) {
+	isOff := d.cfg.SwarmModeIsOff != nil && d.cfg.SwarmModeIsOff(ctx)
+	d.swarmModeOff.Store(isOff)
+	if isOff {
 		d.lastEngine = &EngineFacts{}
 		d.engine.Store(&EngineStatus{})
 		return

@@ -42,6 +42,7 @@ func (w *SwarmFacts) checkServices(v *store.View, now time.Time, lostHomes map[s
 		// An ordinary restore ends before a message is sent.
 		if labels, owner := s.stored.GetSpec().GetAnnotations().GetLabels(), ownerOf(s.stored); skeplabel.IsRestoring(labels) {
 			f := finding.Finding{Check: finding.Snapshot, Subject: "restore of " + owner, Cause: "The " + owner + " is stopped for a restore."}
+			f.Scope = ownerScope(finding.InRestore, owner)
 			f.Remedy = "Run " + skeplabel.RestoreCommand(labels) + " again if that was interrupted."
 			if !slices.ContainsFunc(w.Findings, func(other finding.Finding) bool { return other.Key() == f.Key() }) {
 				w.Findings = append(w.Findings, f)
@@ -64,6 +65,7 @@ func (w *SwarmFacts) checkServices(v *store.View, now time.Time, lostHomes map[s
 		}
 		switch {
 		case fault == nil:
+			w.Coverage.Set(s.scope(), s.verdict())
 			w.Notes = append(w.Notes, s.advice()...)
 		case isAway(awaited) && tasks.IsJob(s.stored):
 			w.addFault(*s.finding("cannot finish without that node.", "", now), awaited, false)
@@ -82,9 +84,13 @@ func (s service) finding(cause, remedy string, since time.Time) *finding.Finding
 		kind = "Job "
 	}
 	return &finding.Finding{
-		Check: finding.Replicas, Subject: finding.OfService(s.Name), Since: since,
+		Check: finding.Replicas, Subject: finding.OfService(s.Name), Scope: s.scope(), Since: since,
 		Cause: strings.TrimSpace(kind + s.Name + " " + cause), Remedy: strings.ReplaceAll(remedy, "SERVICE", s.Name),
 	}
+}
+
+func (s service) scope() finding.Scope {
+	return ownerScope(finding.InService, finding.OfService(s.Name))
 }
 
 const seeWhy = "See why with docker service ps --no-trunc SERVICE and docker service logs SERVICE."

@@ -71,8 +71,11 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 	swarm.Consequences, swarm.Outages = map[string][]finding.Finding{}, map[string]bool{}
 	swarm.Snapshots = volumes.SnapshotOverview(view)
 	swarm.Unsaved = unsavedOwners(view, swarm.Snapshots.Schedule != "")
+	swarm.Coverage.Owners = listOwners(view)
 	swarm.checkServices(view, now, swarm.checkVolumes(view, d.cfg.Volumes))
-	swarm.checkStandbys(view, now)
+	standbys := volumes.StandbyStatus(view, now)
+	swarm.checkStandbys(view, standbys, now)
+	swarm.coverOwners(view, d.cfg.Volumes, standbys)
 	swarm.checkRoot(view, now)
 	swarm.Unsigned, swarm.ExternalCAs = unsignedNodes(view, now), externalCAs(view)
 	swarm.Findings = append(swarm.Findings, overlaps(view)...)
@@ -93,6 +96,7 @@ func memberOf(n *swarmv1.Node) Member {
 		Address:        cmp.Or(n.GetStatus().GetAddr(), "an unknown address"),
 		Manager:        n.GetRole() == swarmv1.NodeRole_MANAGER,
 		Down:           n.GetStatus().GetState() == swarmv1.NodeStatus_DOWN,
+		Ready:          n.GetStatus().GetState() == swarmv1.NodeStatus_READY,
 		Drained:        n.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN,
 		ShutsDown:      extension.ShutdownOf(n) != extension.NoShutdown,
 		Changed:        n.GetMeta().GetUpdatedAt().AsTime(),

@@ -26,9 +26,22 @@ type trouble struct{ owner, problem string }
 // ownerOf names the stack of a service, or else the service. The data of one owner shares its findings.
 func ownerOf(s *swarmv1.Service) string {
 	if stack := s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]; stack != "" {
-		return "stack " + stack
+		return finding.OfStack(stack)
 	}
-	return "service " + s.GetSpec().GetAnnotations().GetName()
+	return finding.OfService(s.GetSpec().GetAnnotations().GetName())
+}
+
+// ownerOfVolume names the owner of the first service that uses a volume, or else the volume.
+func ownerOfVolume(users map[string][]*volumes.User, name string) string {
+	if len(users[name]) == 0 {
+		return finding.OfVolume(name)
+	}
+	return ownerOf(users[name][0].Service)
+}
+
+// waitsFor reports whether the tasks of a service do not start without the current data of a volume.
+func waitsFor(settings localvolume.Settings, u *volumes.User, r *localvolume.Record) bool {
+	return u.Mount.Bound && settings.Waits(u.Service) && r.SeparateCopy(u.Name()) == nil
 }
 
 // checkVolumes adds a fault for the data that the next task of a service would wait for until a user acts, and for each
@@ -40,9 +53,7 @@ func (w *SwarmFacts) checkVolumes(v *store.View, settings localvolume.Settings) 
 		if r == nil || r.NeverHadHome() || r.Move != nil {
 			continue
 		}
-		bound := slices.DeleteFunc(users[name], func(u *volumes.User) bool {
-			return !u.Mount.Bound || !settings.Waits(u.Service) || r.SeparateCopy(u.Name()) != nil
-		})
+		bound := slices.DeleteFunc(users[name], func(u *volumes.User) bool { return !waitsFor(settings, u, r) })
 		if !slices.ContainsFunc(bound, func(u *volumes.User) bool { return u.Mount.NeedsHome }) {
 			continue
 		}
@@ -55,6 +66,7 @@ func (w *SwarmFacts) checkVolumes(v *store.View, settings localvolume.Settings) 
 			if apart.Volume > name { // each pair once
 				w.Findings = append(w.Findings, finding.Finding{
 					Check: finding.Volume, Subject: "volumes " + name + " and " + apart.Volume + " of " + apart.Service,
+					Scope: ownerScope(finding.InData, ownerOf(cmp.Or(v.Services.ByName(apart.Service), bound[0].Service))),
 					Cause: fmt.Sprintf("Service %s cannot start: its volume %s is on %s, and %s is on %s.",
 						apart.Service, name, r.Node, apart.Volume, apart.Node),
 					Remedy: "Bring its volumes to one node with skep volume move.",
@@ -64,7 +76,7 @@ func (w *SwarmFacts) checkVolumes(v *store.View, settings localvolume.Settings) 
 		for _, u := range bound {
 			if n := nodeAwayFromHome(v, r, u); n != nil {
 				w.Findings = append(w.Findings, finding.Finding{
-					Check: finding.Volume,
+					Check: finding.Volume, Scope: ownerScope(finding.InData, ownerOf(u.Service)),
 					Cause: fmt.Sprintf("Service %s runs on %s, but the current data of its volume %s is on %s.",
 						u.Name(), localvolume.NodeOf(n), name, r.Node),
 					Remedy: fmt.Sprintf("Restart it there with docker service update --force %s, "+
@@ -80,6 +92,7 @@ func (w *SwarmFacts) checkVolumes(v *store.View, settings localvolume.Settings) 
 		w.addFault(finding.Finding{
 			Check: finding.Volume, Node: records[0].Node.Hostname, Remedy: volumes.WaysOut(v, nil, records...).Sentence() + ".",
 			Cause: fmt.Sprintf("Data of %s %s: %s.", t.owner, t.problem, words.List(volumes.NamesOf(records))),
+			Scope: ownerScope(finding.InData, t.owner),
 		}, lostHomes[t.owner], false)
 	}
 	return lostHomes
@@ -105,18 +118,19 @@ func stackNotes(v *store.View) (notes []finding.Finding) {
 
 // checkStandbys adds a fault for each owner with a stale standby, or with the label but no data for one.
 // Other problems of standbys are notes. The standby of lost data is not renewed, and the finding of that data offers it.
-func (w *SwarmFacts) checkStandbys(v *store.View, now time.Time) {
-	all, users, protected := volumes.StandbyStatus(v, now), volumes.Users(v), map[string]bool{}
+func (w *SwarmFacts) checkStandbys(v *store.View, all map[string]*volumestatus.Standby, now time.Time) {
+	users := volumes.Users(v)
+	protected := map[string]bool{}
 	hasFault, hasNote := map[string]bool{}, map[string]bool{} // by owner
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		owner := "volume " + name
-		for _, u := range slices.Backward(users[name]) {
-			owner = ownerOf(u.Service)
-			protected[owner] = true
+		owner := ownerOfVolume(users, name)
+		for _, u := range users[name] {
+			protected[ownerOf(u.Service)] = true
 		}
 		f := finding.Finding{
 			Check: finding.Volume, Cause: printable("Data of " + owner + ": " + all[name].Warning() + "."),
 			Remedy: "Mend the cause; skep tries again by itself. See skep volume ls.", Subject: "standby of " + owner,
+			Scope: ownerScope(finding.InStandby, owner),
 		}
 		switch {
 		case hasFault[owner], homeProblem(v, volumes.Get(v, name)) != "":
@@ -138,6 +152,7 @@ func (w *SwarmFacts) checkStandbys(v *store.View, now time.Time) {
 			w.Findings = append(w.Findings, finding.Finding{
 				Check: finding.Volume, Cause: "The " + ownerOf(s) + " has no standby: it writes to no data with a home.",
 				Remedy: "Give it a named local volume, or remove its label " + skeplabel.Standby + ".",
+				Scope:  ownerScope(finding.InStandby, ownerOf(s)),
 			})
 		}
 	}
@@ -177,13 +192,13 @@ func roundFindings(owner string, s *volumestatus.Standby, now time.Time) (faults
 			cause, remedy = ", because "+s.NoSnapshot, "Change its file system; "+volumestatus.FreezeRemedy+"."
 		}
 		faults = append(faults, finding.Finding{
-			Check: finding.Volume, Remedy: remedy, Subject: "freeze of " + owner,
+			Check: finding.Volume, Remedy: remedy, Subject: "freeze of " + owner, Scope: ownerScope(finding.InRound, owner),
 			Cause: printable(fmt.Sprintf("The standby of %s has frozen its writers for %.1fs%s.", owner, s.Frozen.Seconds(), cause)),
 		})
 	}
 	if now.Sub(s.Repaired) < recent {
 		faults = append(faults, finding.Finding{
-			Check: finding.Volume, Subject: "damaged standby of " + owner, Since: s.Repaired,
+			Check: finding.Volume, Subject: "damaged standby of " + owner, Scope: ownerScope(finding.InRound, owner), Since: s.Repaired,
 			Cause: printable(fmt.Sprintf("The standby of %s on %s had missing or damaged files at %s UTC. skep has repaired them.",
 				owner, s.Node, s.Repaired.UTC().Format(time.DateTime))),
 			Remedy: "Check that node's disk, and that nothing deletes files in skep-standby. This finding ends after a day.",

@@ -35,7 +35,7 @@ func (d *Doctor) Run(ctx context.Context) {
 		suspicious := slices.ContainsFunc(d.watched, func(w watchedPath) bool { return w.strikes > 0 })
 		d.mu.Unlock()
 		if survey := d.survey(ctx, suspicious); ctx.Err() == nil {
-			d.remember(survey.Paths, true)
+			d.remember(survey, true)
 		}
 		d.watchEngine(ctx)
 	}
@@ -52,12 +52,34 @@ func (d *Doctor) Paths() []WatchedPath {
 	return paths
 }
 
-// remember replaces the watched paths. Only surveys by the clock add strikes, so that these measure time.
-func (d *Doctor) remember(paths []pathprobe.Path, byClock bool) {
+// lastSurvey returns the paths as Run has found them. It leaves out those that have failed only for a moment. The faulty
+// ones come first, because a long list is cut.
+func (d *Doctor) lastSurvey() pathprobe.Survey {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	next := make([]watchedPath, len(paths))
-	for i, p := range paths {
+	survey := d.gaps
+	var faulty, others []pathprobe.Path
+	for _, w := range d.watched {
+		switch state := w.State(); {
+		case w.strikes >= maxStrikes:
+			faulty = append(faulty, w.Path)
+		case state == pathprobe.Healthy, state == pathprobe.Untested:
+			others = append(others, w.Path)
+		default:
+			survey.Error = "a path has failed once, and is probed again"
+		}
+	}
+	survey.Paths = slices.Concat(faulty, others)
+	return survey
+}
+
+// remember replaces the watched paths. Only surveys by the clock add strikes, so that these measure time.
+func (d *Doctor) remember(survey pathprobe.Survey, byClock bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.gaps = pathprobe.Survey{Skipped: survey.Skipped, Sampled: survey.Sampled, Error: survey.Error}
+	next := make([]watchedPath, len(survey.Paths))
+	for i, p := range survey.Paths {
 		old := watchedPath{Path: p}
 		same := func(w watchedPath) bool { return w.PeerID == p.PeerID && w.Kind == p.Kind }
 		if at := slices.IndexFunc(d.watched, same); at >= 0 {

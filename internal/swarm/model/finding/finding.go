@@ -25,6 +25,8 @@ type Finding struct {
 	// Subject names what has the problem, if Check, Node and Peer do not: "service shop_db". Unlike Cause, it stays the
 	// same for as long as the problem lasts.
 	Subject string `json:",omitempty"`
+	// Scope is what must be found well before the problem counts as over; see ScopeOrDefault. Only the doctor sets it.
+	Scope Scope `json:"-"`
 	// Since is when the problem began, or else when it was first seen.
 	Since time.Time `json:",omitzero"`
 	// IsEvent marks something that has happened at Since and needs no repair, such as an automatic failover. It is
@@ -58,7 +60,7 @@ func KeepStarts(current, previous []Finding, now time.Time) {
 // Recent is how long a crash or a kill counts against a service.
 const Recent = 10 * time.Minute
 
-// OfService returns the Subject of the findings about a service.
+// OfService returns the Subject of the findings about a service, and the Owner of its scopes.
 func OfService(name string) string { return "service " + name }
 
 // MemoryRemedy returns the remedy for a service that has run out of memory.

@@ -1,4 +1,6 @@
 // Package ledger decides when the faults of a swarm are worth a message, and writes its text. It has no clock and no I/O.
+//
+// A fault ends only when a report's [finding.Coverage] shows that its scope is well or removed. Its absence ends nothing.
 package ledger
 
 import (
@@ -20,7 +22,7 @@ const (
 	patience, confirmation = 2 * time.Minute, 30 * time.Second
 	// reboot is how long a fault is ignored while it looks like an announced reboot.
 	reboot = 10 * time.Minute
-	// calm is how long a fault must be absent to have ended. If it returns within longCalm, its next end takes that long.
+	// calm is how long reports must show that a fault is over. If it returns within longCalm, its next end takes that long.
 	calm, longCalm = time.Minute, 30 * time.Minute
 	// lookahead is how much too early a change may be announced, to share the message of another one.
 	lookahead = 45 * time.Second
@@ -38,7 +40,10 @@ type Ledger map[string]Entry
 // Entry is what a Ledger knows of one fault or event.
 type Entry struct {
 	Node, Cause string `json:",omitempty"` // as announced
-	// Seen is the time of its first report, Announced that of its last message, and Gone that of the first report without it.
+	// Scope is what must be found well or removed to end an announced fault. skep 0.4.0 has stored none.
+	Scope *finding.Scope `json:",omitempty"`
+	// Seen is the time of its first report, and Announced that of its last message. Since Gone, all reports have
+	// shown that it is over.
 	Since, Seen, Announced, Gone time.Time `json:",omitzero"`
 	// KeepUntil is how long an event is remembered, or that this fault has ended before.
 	KeepUntil time.Time `json:",omitzero"`
@@ -61,12 +66,15 @@ func Decide(old Ledger, report doctor.Report, now time.Time) (Ledger, string) {
 			e = Entry{KeepUntil: now.Add(2 * day)}
 		case changes && e.Announced.IsZero():
 			e.Announced, e.Node, e.Cause = now, f.Node, line(f.Cause)
+			e.Scope = new(f.ScopeOrDefault())
 			urgent = append(urgent, "Fault: "+e.Cause+"\nSince "+date(e.Since)+line(f.Remedy))
 		case changes:
-			other = append(other, "Resolved: "+e.Cause+"\nOver since "+date(e.Gone))
+			scope := e.scope(key)
+			headline := line(ending(key, scope, report.Coverage.Verdict(scope)))
+			other = append(other, "Resolved: "+headline+"\nOver since "+date(e.Gone)+`The fault was: "`+e.Cause+`"`)
 			e = Entry{KeepUntil: now.Add(longCalm)}
 		case reminds && e.isOpen():
-			other = append(other, "Reminder: "+cmp.Or(line(f.Cause), e.Cause)+"\nSince "+date(e.Since)+line(f.Remedy))
+			other = append(other, "Reminder: "+cmp.Or(line(f.Cause), "Not known to be over: "+e.Cause)+"\nSince "+date(e.Since)+line(f.Remedy))
 			e.Announced = now
 		}
 		next[key] = e
@@ -77,17 +85,19 @@ func Decide(old Ledger, report doctor.Report, now time.Time) (Ledger, string) {
 // observe records which findings have come and gone. It also returns the current ones by their keys.
 func observe(old Ledger, report doctor.Report, now time.Time) (Ledger, map[string]finding.Finding) {
 	next, current := Ledger{}, map[string]finding.Finding{}
-	for key, e := range old { // as if all were gone
-		// The faults of a node that does not answer, and those that its own fault includes, are out of sight, not over.
-		hides := func(n doctor.NodeSummary) bool { return n.Hostname == e.Node && n.Faulty && !n.Examined }
-		if e.isOpen() && !slices.ContainsFunc(report.Nodes, hides) && !slices.Contains(report.Included, key) {
-			e.Gone = now
+	for key, e := range old { // as if the report had no findings
+		switch {
+		case e.Announced.IsZero():
+			if now.Before(e.KeepUntil) {
+				next[key] = Entry{KeepUntil: e.KeepUntil}
+			}
+			continue
+		case report.Coverage.Verdict(e.scope(key)) == finding.Unproven, slices.Contains(report.Included, key):
+			e.Gone = time.Time{}
+		default:
+			e.Gone = cmp.Or(e.Gone, now)
 		}
-		if !e.Announced.IsZero() {
-			next[key] = e
-		} else if now.Before(e.KeepUntil) {
-			next[key] = Entry{KeepUntil: e.KeepUntil}
-		}
+		next[key] = e
 	}
 	events := slices.DeleteFunc(slices.Clone(report.Notes), func(f finding.Finding) bool { return !f.IsEvent })
 	for _, f := range append(events, report.Findings...) {
@@ -105,10 +115,21 @@ func observe(old Ledger, report doctor.Report, now time.Time) (Ledger, map[strin
 		isExcused := f.IsReboot && e.Announced.IsZero() && now.Sub(f.Since) < reboot
 		if _, isKept := next[key]; !isExcused && (isKept || len(next) < maxEntries) {
 			e.Since, e.Seen, e.Gone = cmp.Or(e.Since, f.Since, now), cmp.Or(e.Seen, now), time.Time{}
+			if !e.Announced.IsZero() {
+				e.Scope = new(f.ScopeOrDefault())
+			}
 			next[key], current[key] = e, f
 		}
 	}
 	return next, current
+}
+
+// scope returns the scope of the announced fault with a key.
+func (e Entry) scope(key string) finding.Scope {
+	if e.Scope == nil {
+		return finding.ScopeOfKey(key)
+	}
+	return *e.Scope
 }
 
 func (e Entry) isOpen() bool { return !e.Announced.IsZero() && e.Gone.IsZero() }

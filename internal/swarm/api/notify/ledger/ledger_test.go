@@ -35,14 +35,30 @@ func (h *history) step(report doctor.Report) string {
 	return text
 }
 
+func scopeOf(name string) finding.Scope {
+	return finding.Scope{Kind: finding.InService, Owner: finding.OfService(name)}
+}
+
+// faults returns a report in which some of the services a, b and c have a fault, and the others are well.
 func faults(names ...string) (r doctor.Report) {
+	for _, name := range []string{"a", "b", "c"} {
+		r.Coverage.Record(scopeOf(name), !slices.Contains(names, name))
+	}
 	for _, name := range names {
-		r.Findings = append(r.Findings, finding.Finding{Subject: name, Cause: name})
+		r.Findings = append(r.Findings, finding.Finding{Subject: name, Cause: name, Scope: scopeOf(name)})
 	}
 	return r
 }
 
-func only(f finding.Finding) doctor.Report { return doctor.Report{Findings: []finding.Finding{f}} }
+func only(f finding.Finding) doctor.Report {
+	f.Scope = scopeOf("a")
+	return doctor.Report{Findings: []finding.Finding{f}}
+}
+
+// shorten reduces the first line of an ending to the name of its service.
+func shorten(text string) string {
+	return strings.NewReplacer("The service ", "", " works again.", "").Replace(text)
+}
 
 func TestDecide_announces(t *testing.T) {
 	type phases = []struct {
@@ -55,7 +71,9 @@ func TestDecide_announces(t *testing.T) {
 	event := func(d time.Duration) doctor.Report {
 		return doctor.Report{Notes: []finding.Finding{{Cause: "e", Since: start.Add(d), IsEvent: true}, {Cause: "advice"}}}
 	}
-	silent := doctor.Report{Nodes: []doctor.NodeSummary{{Hostname: "n2", Faulty: true}}}
+	included := faults()
+	included.Included = []string{a.Findings[0].Key()}
+	removed := doctor.Report{Coverage: finding.Coverage{Owners: map[string]bool{}}}
 	for name, c := range map[string]struct {
 		phases phases
 		want   string
@@ -81,16 +99,24 @@ func TestDecide_announces(t *testing.T) {
 			"2m0s Fault: a; 4m0s Resolved: a; 8m0s Fault: a; 10h27m0s Resolved: a",
 		},
 		"no end while another fault includes it": {
-			phases{{3 * minute, a}, {time.Hour, doctor.Report{Included: []string{a.Findings[0].Key()}}}},
+			phases{{3 * minute, a}, {time.Hour, included}},
 			"2m0s Fault: a; 1h4m0s Resolved: a",
 		},
 		"an event before a fault": {
 			phases{{2 * minute, a}, {tick, doctor.Report{Findings: a.Findings, Notes: []finding.Finding{{Subject: "z", Cause: "e", IsEvent: true}}}}},
 			"2m0s Event: e Fault: a; 3m15s Resolved: a",
 		},
-		"no end while the node is silent": {
-			phases{{3 * minute, only(finding.Finding{Node: "n2", Cause: "full"})}, {time.Hour, silent}},
-			"2m0s Fault: n2: full; 1h4m0s Resolved: n2: full",
+		"no end while its check is skipped": {
+			phases{{3 * minute, only(finding.Finding{Node: "n2", Cause: "full"})}, {25 * time.Hour, doctor.Report{}}},
+			"2m0s Fault: n2: full; 24h2m0s Reminder: Not known to be over: n2: full; 25h4m0s Resolved: a",
+		},
+		"no end after a glimpse": {
+			phases{{3 * minute, a}, {tick, none}, {time.Hour, doctor.Report{}}},
+			"2m0s Fault: a; 1h4m15s Resolved: a",
+		},
+		"a removal as such": {
+			phases{{3 * minute, a}, {2 * minute, removed}},
+			"2m0s Fault: a; 4m0s Resolved: a was removed, or is no longer meant to run.",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -99,7 +125,7 @@ func TestDecide_announces(t *testing.T) {
 			for _, p := range append(c.phases, phases{{time.Hour, none}}...) {
 				for range p.lasts / tick {
 					summary := h.elapsed.String()
-					if text := h.step(p.report); text != "" {
+					if text := shorten(h.step(p.report)); text != "" {
 						for paragraph := range strings.SplitSeq(text, "\n\n") {
 							summary += " " + strings.Split(paragraph, "\n")[0]
 						}
@@ -119,13 +145,20 @@ func TestDecide_tellsTheTruthOnceAndInTime(t *testing.T) {
 	longtest.Check(t, func(t *rapid.T) {
 		var h history
 		isOpen, present, absent := map[string]bool{}, map[string]time.Duration{}, map[string]time.Duration{}
-		run := func(current []string, ticks int) {
+		run := func(current, skipped []string, ticks int) {
+			report := faults(current...)
+			for _, name := range skipped {
+				delete(report.Coverage.Verdicts, scopeOf(name))
+			}
 			for range ticks {
-				text := h.step(faults(current...))
+				text := shorten(h.step(report))
 				for _, name := range names {
-					if slices.Contains(current, name) {
+					switch {
+					case slices.Contains(current, name):
 						present[name], absent[name] = present[name]+tick, 0
-					} else {
+					case slices.Contains(skipped, name):
+						present[name], absent[name] = 0, 0
+					default:
 						present[name], absent[name] = 0, absent[name]+tick
 					}
 					begins, ends := strings.Contains(text, "Fault: "+name), strings.Contains(text, "Resolved: "+name)
@@ -140,12 +173,40 @@ func TestDecide_tellsTheTruthOnceAndInTime(t *testing.T) {
 			}
 		}
 		for range rapid.IntRange(1, 20).Draw(t, "phases") {
-			run(rapid.SliceOfN(rapid.SampledFrom(names), 0, 4).Draw(t, "faults"), rapid.IntRange(1, 30).Draw(t, "ticks"))
+			some := rapid.SliceOfN(rapid.SampledFrom(names), 0, 4)
+			run(some.Draw(t, "faults"), some.Draw(t, "skipped"), rapid.IntRange(1, 30).Draw(t, "ticks"))
 		}
-		if run(nil, 250); string(h.stored) != "{}" {
+		if run(nil, nil, 250); string(h.stored) != "{}" {
 			t.Fatalf("the ledger keeps %s", h.stored)
 		}
 	})
+}
+
+func TestDecide_endsTheEntriesOfVersion040(t *testing.T) {
+	const entry = `{"Cause":"It is bad.","Since":"2027-01-01T02:00:00Z","Seen":"2027-01-01T02:00:00Z","Announced":"2027-01-01T02:02:00Z"}`
+	for key, c := range map[string]struct {
+		well finding.Scope
+		want string
+	}{
+		"replicas///service web":         {scopeOf("web"), "The service web works again."},
+		"node/n4//node id4":              {finding.Scope{Kind: finding.InPresence, Owner: "node id4", Node: "n4"}, "Node n4 is back."},
+		"volume///standby of stack shop": {finding.Scope{Kind: finding.InStandby, Owner: "stack shop"}, "The standby of stack shop is up to date."},
+		"disk/n3///run/skep":             {finding.Scope{Kind: finding.InDisk, Node: "n3", Part: "/run/skep"}, "The disk with /run/skep on n3 has room again."},
+		"log/n2//audit log":              {finding.Scope{Kind: finding.InPosts, Node: "n2"}, "One log fault on n2 is over."},
+		"snapshot///stack shop":          {finding.Scope{Kind: finding.InStore}, "One snapshot fault is over."},
+	} {
+		h := history{stored: fmt.Appendf(nil, "{%q:%s}", key, entry)}
+		var report doctor.Report
+		var text string
+		for i := range 16 {
+			report.Coverage.Record(c.well, i >= 8)
+			text += h.step(report)
+		}
+		want := "Resolved: " + c.want + "\nOver since 2027-01-01 03:02 UTC. The fault was: \"It is bad.\""
+		if text != want {
+			t.Errorf("%s: got %q, want %q", key, text, want)
+		}
+	}
 }
 
 func TestDecide_limitsTheTextAndTheLedger(t *testing.T) {
