@@ -103,7 +103,7 @@ func (n *Notifier) beginRound(ctx context.Context, report doctor.Report) {
 	n.cancelObsolete(Receivers(view))
 	isForLeader := func(f finding.Finding) bool { return !report.HasNoLeader || f.Check != finding.Quorum || f.Node != "" }
 	ownFindings := slices.DeleteFunc(slices.Clone(report.Findings), isForLeader)
-	n.advance(ctx, view, &n.alone, doctor.Report{Findings: ownFindings})
+	n.advance(ctx, view, &n.alone, doctor.Report{Findings: ownFindings, Coverage: report.Coverage})
 	if !report.IsLeader || view.Secrets.ByName(SecretName) == nil {
 		return
 	}

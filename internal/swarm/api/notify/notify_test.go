@@ -25,7 +25,8 @@ import (
 )
 
 var (
-	healthy = doctor.Report{IsLeader: true}
+	allWell = finding.Coverage{Verdicts: map[finding.Scope]finding.Verdict{{}: finding.Well, {Kind: finding.InLeader}: finding.Well}}
+	healthy = doctor.Report{IsLeader: true, Coverage: allWell}
 	faulty  = doctor.Report{IsLeader: true, Findings: []finding.Finding{{Cause: "x"}}}
 )
 
@@ -113,7 +114,7 @@ func TestNotifier_neitherRepeatsNorForgetsWhenLeadersChange(t *testing.T) {
 		for i, report := range []doctor.Report{faulty, faulty, faulty, faulty, healthy, healthy, healthy} {
 			s.run(managers[i%2], 1, report)
 		}
-		s.want("a", "2m0s Fault: x; 5m0s Resolved: x")
+		s.want("a", "2m0s Fault: x; 5m0s Resolved: One fault is over.")
 	})
 }
 
@@ -147,8 +148,8 @@ func TestNotifier_keepsMessagesForAReceiverThatHangs(t *testing.T) {
 		}
 		clear(s.hangs)
 		s.run(s.manager(), 2, healthy)
-		s.want("a", "6m45s Fault: x; 7m0s Resolved: x")
-		s.want("b", "2m0s Fault: x; 4m0s Resolved: x")
+		s.want("a", "6m45s Fault: x; 7m0s Resolved: One fault is over.")
+		s.want("b", "2m0s Fault: x; 4m0s Resolved: One fault is over.")
 		if all, beats := notify.Findings(s.node.Store.View()), len(s.got["heartbeat"]); len(all) > 0 || beats != 8*4 {
 			s.t.Errorf("got %v and %d heartbeats", all, beats)
 		}
@@ -171,8 +172,8 @@ func TestNotifier_reportsOnlyTheLackOfALeaderWithoutOne(t *testing.T) {
 	withSwarm(t, func(s *swarm) {
 		follower := s.manager()
 		s.run(follower, 10, doctor.Report{HasNoLeader: true, Findings: []finding.Finding{{Cause: "x"}, {Check: finding.Quorum, Cause: "q"}}})
-		s.run(follower, 5, doctor.Report{})
-		s.want("a", "2m0s Fault: q; 11m0s Resolved: q")
+		s.run(follower, 5, doctor.Report{Coverage: allWell})
+		s.want("a", "2m0s Fault: q; 11m0s Resolved: The swarm has a leader again.")
 		s.want("heartbeat", "")
 	})
 }
@@ -191,8 +192,8 @@ func TestNotifier_letsASlowReceiverDelayOnlyItself(t *testing.T) {
 			phase(3, faulty)
 			phase(22, healthy)
 		})
-		s.want("a", "2m0s Fault: x; 11m15s Resolved: x")
-		s.want("b", "2m0s Fault: x; 4m0s Resolved: x")
+		s.want("a", "2m0s Fault: x; 11m15s Resolved: One fault is over.")
+		s.want("b", "2m0s Fault: x; 4m0s Resolved: One fault is over.")
 		if beats := len(s.got["heartbeat"]); beats != 25*4 {
 			s.t.Errorf("got %d heartbeats", beats)
 		}
