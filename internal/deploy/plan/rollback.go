@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/skep/skep/internal/deploy/build"
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/deploy/stack"
@@ -240,10 +241,12 @@ func (p *planner) checkSnapshots() {
 		hasNewImage := slices.ContainsFunc(s.Fields, func(f Field) bool { return f.Path == "Image" })
 		switch {
 		case !p.have.Skep, len(p.problems) > 0, s.Job, !hasNewImage, localvolume.UnsharedVolume(p.asManagersSee(want.Spec)) == "":
+		case want.Built, build.IsResult(want.Spec.TaskTemplate.ContainerSpec.Image): // the project's own code is rarely a database
 		case p.Restores != 0:
-			p.warn("service %s gets an earlier image, which may not read the data that a later one has written; to take the data "+
-				"back too, run skep snapshot ls %s and skep snapshot restore ID instead", s.Name, p.Stack)
-		case !want.Built && want.Spec.Labels[skeplabel.Snapshot] != "false":
+			p.warn("service %s gets an earlier image, which may not read the data that a later one has written; only if it "+
+				"cannot, see skep snapshot ls %s: a restore takes all data of the stack back, without what was written since "+
+				"that snapshot", s.Name, p.Stack)
+		case want.Spec.Labels[skeplabel.Snapshot] != "false":
 			p.note("a new image may convert data for good; to have a way back, first run skep snapshot create %s", p.Stack)
 		}
 	}

@@ -26,6 +26,18 @@ func TestPlans_pointToSnapshotsOnlyIfADatabaseGetsAnotherImage(t *testing.T) {
 	}
 }
 
+func TestNewRollback_pointsToARestoreWithItsLossAndNotForBuiltImages(t *testing.T) {
+	const file = "services: {db: {image: a, volumes: ['db:/d']}}\nvolumes: {db: }"
+	for image, want := range map[string]bool{"postgres:15": true, "shop-db:skep-0123456789abcdef": false} {
+		release := releaseOf(t, file)
+		release.Services[0].Spec.TaskTemplate.ContainerSpec.Image = image
+		warnings := strings.Join(newWorld(t).deploy(file).wantRollback(release).Warnings, "")
+		if strings.Contains(warnings, "snapshot") != want || strings.Contains(warnings, "without what was written since") != want {
+			t.Errorf("%s: the warnings are %q", image, warnings)
+		}
+	}
+}
+
 func TestPlans_refuseAStackDuringItsRestore(t *testing.T) {
 	for args, shown := range map[string]string{"0123abcd": "0123abcd", "0123abcd; reboot": "ID"} {
 		w := newWorld(t).deploy("services: {db: {image: a}}")
