@@ -16,8 +16,7 @@ groups:
           description: "{{ $value }} tasks should run, and none does."
           runbook: >-
             Run "docker service ps --no-trunc {{ $labels.service }}" on a manager: the column ERROR says why the
-            tasks do not run. If this began with an update, "docker service rollback {{ $labels.service }}"
-            returns to the version before it.
+            tasks do not run. If this began with a deploy or an update, "skep doctor" names the way back.
 
       # During an update some tasks are always missing. SkepUpdateSlow and SkepUpdatePaused watch those.
       - alert: SkepServiceBelowDesired
@@ -88,8 +87,7 @@ groups:
           description: "New tasks have failed. Some tasks still run the old version."
           runbook: >-
             Run "docker service ps --no-trunc {{ $labels.service }}" to see why they failed. Then correct the service
-            with "docker service update", or return to the old version with
-            "docker service rollback {{ $labels.service }}".
+            and deploy it again, or go back as "skep doctor" says.
 
       - alert: SkepUpdateRolledBack
         expr: |

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/ui/definition"
 )
 
@@ -41,6 +42,9 @@ func rollBackService(ctx context.Context, t *target) (*plan, error) {
 			effects[0] = "The update has not finished: tasks with the previous settings stay, and the others are replaced."
 		}
 		p.Effects = append(p.Effects, effects...)
+	}
+	if stack := s.Spec.Labels[swarmv1.LabelStack]; stack != "" {
+		p.Effects = append(p.Effects, "The other services of the stack "+stack+" stay as they are. To undo a whole deploy, use the stack's page.")
 	}
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) {
 		return t.update(ctx, s, client.ServiceUpdateOptions{Spec: s.Spec, Rollback: "previous"})

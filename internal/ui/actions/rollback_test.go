@@ -29,6 +29,11 @@ func TestRollback_saysWhatARestartHasChanged(t *testing.T) {
 	wantText(t, p.get("/actions/service/web1/rollback"), "The previous settings are the same as the present ones.", "3 tasks are replaced")
 }
 
+func TestRollback_saysThatTheRestOfAStackStays(t *testing.T) {
+	p := withService(t, func(s *swarm.Service) { s.Spec.Labels = map[string]string{"com.docker.stack.namespace": "shop"} })
+	wantText(t, p.get("/actions/service/web1/rollback"), "The other services of the stack shop stay as they are")
+}
+
 func TestRollback_ofAPausedUpdateKeepsTheOldTasks(t *testing.T) {
 	p := withService(t, func(s *swarm.Service) { s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused} })
 	wantText(t, p.get("/actions/service/web1/rollback"), "tasks with the previous settings stay")

@@ -10,6 +10,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -43,6 +44,8 @@ type problem struct {
 	Reason  reason
 	Since   time.Time
 	Paused  bool // the update, which can be rolled back
+	// Release is the stack if skep deploy has made the service. A rollback then takes the whole stack back.
+	Release string
 	// LacksData is set if a replica waits for its volume. That does not end by itself.
 	LacksData bool
 	// Symptoms are the services that only wait for the end of this problem. They have no rows of their own.
@@ -174,6 +177,9 @@ func problemOf(s *model.Service) (problem, bool) {
 	}
 	if u := s.Update; u != nil && u.Paused() {
 		p.Paused, p.State = true, state{model.Failed, "update paused"}
+		if s.Labels[skeplabel.Compose] == "true" {
+			p.Release = s.Stack
+		}
 		if u.All > 0 {
 			summary = append(summary, fmt.Sprintf("%d of %d tasks updated", u.Done, u.All))
 		} else {

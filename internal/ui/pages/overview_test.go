@@ -30,6 +30,18 @@ func TestProblems_theWorstFirst(t *testing.T) {
 	}
 }
 
+func TestProblems_leadToTheStackIfItsDeployIsPaused(t *testing.T) {
+	v := shop(time.Now())
+	for _, s := range v.Services {
+		s.Labels = map[string]string{"skep.compose": "true"}
+	}
+	for _, p := range problemsOf(v) {
+		if p.Paused != (p.Release == "shop") {
+			t.Errorf("got %+v", p)
+		}
+	}
+}
+
 // outage returns a swarm whose node n2 is down, with services that depend on it and others that do not.
 func outage() *model.View {
 	c := newCluster("outage", time.Now())
