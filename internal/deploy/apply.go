@@ -71,8 +71,11 @@ func (d *Deployment) change(ctx context.Context) (history.Outcome, error) {
 	case ctx.Err() != nil:
 		return history.Unfinished, errInterrupted
 	}
-	if !d.cfg.Rollback || !forward.hasChangedAny() {
+	if !forward.hasChangedAny() {
 		return history.Failed, err
+	}
+	if !d.cfg.Rollback {
+		return history.Failed, d.withWayBack(err)
 	}
 	d.printf("Rolling back")
 	for _, v := range d.Plan.Volumes {

@@ -90,6 +90,20 @@ func (d *Deployment) begin(ctx context.Context) (end func(history.Outcome)) {
 	}
 }
 
+// withWayBack adds the command that undoes the deployment to its failure, if there is a deploy to go back to.
+func (d *Deployment) withWayBack(failure error) error {
+	if d.state.History == nil {
+		return failure
+	}
+	failed := history.Deploy{Outcome: history.Failed, Restores: d.Plan.Restores}
+	after := history.History{Deploys: append([]history.Deploy{failed}, d.state.History.Deploys...)}
+	command := after.RollbackCommand(d.stack.Name)
+	if command == "" {
+		return failure
+	}
+	return fmt.Errorf("%w; to go back, run %s", failure, command)
+}
+
 // changesOf returns the names of the fields that a plan changes. Of their values, it has only the image.
 func changesOf(p *plan.Plan) (changes []history.Change) {
 	for _, s := range p.Services {

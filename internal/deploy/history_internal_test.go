@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/history"
@@ -51,6 +52,26 @@ func TestIsRecorded_withoutChangesOnlyIfTheHistoryLacksWhatRuns(t *testing.T) {
 		}
 		if d := (&Deployment{Plan: &plan.Plan{}, state: &plan.State{History: h}}); d.isRecorded() != want {
 			t.Errorf("after %q: got %t", last, !want)
+		}
+	}
+}
+
+func TestWithWayBack_namesARollbackOnlyIfOneWouldHelp(t *testing.T) {
+	good := history.Deploy{Number: 1, Outcome: history.OK}
+	failed := history.Deploy{Number: 2, Outcome: history.Failed}
+	for name, c := range map[string]struct {
+		before   *history.History
+		restores int
+		want     string
+	}{
+		"without a history": {nil, 0, "failed"},
+		"the first deploy":  {&history.History{}, 0, "failed"},
+		"a second failure":  {&history.History{Deploys: []history.Deploy{failed, good}}, 0, "failed; to go back, run skep rollback shop --to 1"},
+		"a rollback":        {&history.History{Deploys: []history.Deploy{failed, good}}, 1, "failed"},
+	} {
+		d := &Deployment{Plan: &plan.Plan{Restores: c.restores}, stack: &stack.Stack{Name: "shop"}, state: &plan.State{History: c.before}}
+		if got := d.withWayBack(errors.New("failed")).Error(); got != c.want {
+			t.Errorf("%s: got %q", name, got)
 		}
 	}
 }

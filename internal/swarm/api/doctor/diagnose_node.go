@@ -115,7 +115,7 @@ func (d *diagnosis) checkAbsence(m Member) {
 		f.Remedy = "It will not return."
 	case m.Down && m.Drained && !m.Manager && len(consequences) == 0:
 		d.note(finding.Node, name, fmt.Sprintf("Node %s is drained and down.", name),
-			fmt.Sprintf("If it does not come back, run docker node rm %s.", m.ID))
+			d.removal(m))
 		return
 	case m.ShutsDown:
 		f.Subject = "shutdown of " + f.Subject // so that a moment of silence after the boot does not continue this fault
@@ -133,19 +133,24 @@ func (d *diagnosis) checkAbsence(m Member) {
 		f.Cause += " " + printable(c.Cause)
 		f.Remedy = strings.TrimSpace(f.Remedy + " " + printable(c.Remedy))
 	}
-	f.Remedy += " To give the node up, run " + m.removal() + "."
+	f.Remedy += " " + d.removal(m)
 	d.add(f)
 }
 
 // isGone reports whether the member's absence explains all else that is wrong with it.
 func (m Member) isGone() bool { return m.ShutsDown || m.Down && m.Facts == nil }
 
-// removal returns the commands that remove the member from the swarm.
-func (m Member) removal() string {
+// removal returns the advice on removing a member from the swarm. The loss and the commands share one sentence, because
+// a long message is cut between sentences.
+func (d *diagnosis) removal(m Member) string {
+	commands := "docker node rm " + m.ID
 	if m.Manager {
-		return fmt.Sprintf("docker node demote %[1]s and docker node rm %[1]s", m.ID)
+		commands = "docker node demote " + m.ID + " and " + commands
 	}
-	return "docker node rm " + m.ID
+	if loss := d.Swarm.Losses[m.ID]; loss != "" {
+		return fmt.Sprintf("To give the node up, and with it %s, run %s.", loss, commands)
+	}
+	return fmt.Sprintf("To give the node up, run %s.", commands)
 }
 
 func (d *diagnosis) checkState(m Member) {

@@ -65,6 +65,8 @@ type SwarmFacts struct {
 	// the nodes without which a service has stopped.
 	Consequences map[string][]finding.Finding
 	Outages      map[string]bool
+	// Losses names the data that is lost with a node that is away, by its ID.
+	Losses map[string]string
 	// WithoutLeader has sentences about what else is wrong if the swarm has no leader.
 	WithoutLeader []string
 	// Coverage has the verdicts of services and their data.

@@ -57,6 +57,12 @@ func (w *SwarmFacts) checkServices(v *store.View, now time.Time, lostHomes map[s
 		s.history = slices.SortedFunc(v.Tasks.ByService(s.stored.GetId()), func(a, b *swarmv1.Task) int {
 			return created(b).Compare(created(a))
 		})
+		if s.isUndoneJob() {
+			w.Coverage.Set(s.scope(), finding.Removed)
+			w.Notes = append(w.Notes, *s.finding("has failed in a release that was rolled back.",
+				"Correct it before the next deploy, which runs it again.", time.Time{}))
+			continue
+		}
 		shortage, awaited := s.shortage()
 		fault := cmp.Or(s.pausedUpdate(), s.missedRun(), s.crashes(), shortage)
 		home, lacksData := lostHomes[ownerOf(s.stored)]
@@ -101,8 +107,7 @@ func (s service) pausedUpdate() *finding.Finding {
 	if !swarmv1.UpdatePaused(s.stored) {
 		return nil
 	}
-	return s.finding(s.runs()+"Its update is paused.",
-		seeWhy+" Then deploy again, or run docker service rollback SERVICE.", s.UpdateSince)
+	return s.finding(s.runs()+"Its update is paused.", seeWhy+" Then deploy again."+s.wayBack(), s.UpdateSince)
 }
 
 // missedRun returns a fault for a scheduled job from a failed attempt until the next success, and while a run lasts so
@@ -151,7 +156,7 @@ func (s service) crashes() *finding.Finding {
 		last := failures[place][0]
 		took, held := changed(last).Sub(changed(t)), s.now.Sub(changed(last))
 		if len(failures[place]) == repeatedFailures && took < finding.Recent && held < took+30*time.Second {
-			return s.finding("keeps failing, and "+s.runs()+explain(last), seeWhy, changed(t))
+			return s.finding("keeps failing, and "+s.runs()+explain(last), seeWhy+s.wayBack(), changed(t))
 		}
 	}
 	return nil
@@ -177,7 +182,11 @@ func (s service) shortage() (*finding.Finding, *swarmv1.Node) {
 			return s.finding("blocks the drain of "+memberOf(drained).Hostname+". "+explain(t), seeWhy, changed(t)), drained
 		case !extension.PendingReason(status).EndsByItself(), extension.CheckFails(status):
 			awaited := s.view.Nodes.Get(cmp.Or(cause.GetNodeId(), s.lastNode(t)))
-			return s.finding(s.runs()+explain(t), seeWhy, time.Time{}), awaited
+			remedy := seeWhy
+			if extension.CheckFails(status) {
+				remedy += s.wayBack()
+			}
+			return s.finding(s.runs()+explain(t), remedy, time.Time{}), awaited
 		case s.now.Sub(created(t)) < startTime:
 			expected++
 		}
@@ -189,7 +198,7 @@ func (s service) shortage() (*finding.Finding, *swarmv1.Node) {
 		return s.finding(s.runs()+fmt.Sprintf("Exited with 0 and not restarted: %d.", s.OutOfRestarts),
 			seeWhy+" Start it again with docker service update --force SERVICE.", time.Time{}), nil
 	}
-	return s.finding(s.runs()+why, seeWhy, time.Time{}), nil
+	return s.finding(s.runs()+why, seeWhy+s.wayBack(), time.Time{}), nil
 }
 
 // lastNode returns the ID of the node that the replica of t had last, or "".

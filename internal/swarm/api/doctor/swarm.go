@@ -83,6 +83,7 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 	if d.cfg.SwarmFindings != nil {
 		swarm.Findings = append(swarm.Findings, d.cfg.SwarmFindings()...)
 	}
+	swarm.Losses = lossesByNode(view, standbys)
 	swarm.WithoutLeader = leaseOutages(view, members)
 	failoverFaults, failoverNotes := failoverFindings(view, now)
 	swarm.Findings, swarm.Notes = append(swarm.Findings, failoverFaults...), append(swarm.Notes, failoverNotes...)

@@ -98,6 +98,35 @@ func (w *SwarmFacts) checkVolumes(v *store.View, settings localvolume.Settings) 
 	return lostHomes
 }
 
+// lossesByNode returns SwarmFacts.Losses. It includes data that no service uses.
+func lossesByNode(v *store.View, standbys map[string]*volumestatus.Standby) map[string]string {
+	copied := map[string][]string{}
+	uncopied := map[string][]string{}
+	for r := range volumes.All(v) {
+		home := volumes.Successor(v, r.Node.ID)
+		switch {
+		case r.State != localvolume.Placed, !isAway(v.Nodes.Get(home)):
+		case standbys[r.Name].HasCopy():
+			copied[home] = append(copied[home], r.Name)
+		default:
+			uncopied[home] = append(uncopied[home], r.Name)
+		}
+	}
+	losses := map[string]string{}
+	for id, names := range uncopied {
+		slices.Sort(names)
+		losses[id] = "the only current copy of " + someOf(names)
+	}
+	for id, names := range copied {
+		if losses[id] != "" {
+			losses[id] += " and "
+		}
+		slices.Sort(names)
+		losses[id] += "the writes to " + someOf(names) + " that no standby has"
+	}
+	return losses
+}
+
 // stackNotes returns advice for the stacks that need several machines. That is no fault, because such a stack works.
 func stackNotes(v *store.View) (notes []finding.Finding) {
 	users := volumes.Users(v)

@@ -1,10 +1,12 @@
 package history
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"iter"
 	"maps"
+	"slices"
 
 	"google.golang.org/protobuf/types/known/anypb"
 
@@ -90,6 +92,19 @@ func Networks(resources iter.Seq[*swarmv1.Resource]) map[string]string {
 	for _, record := range readable(resources) {
 		maps.Copy(all, record.Networks)
 	}
+	return all
+}
+
+// OfStack returns the records of a stack among resources.
+func OfStack(resources iter.Seq[*swarmv1.Resource], stack string) Records {
+	var own []*swarmv1.Resource
+	for resource := range resources {
+		if resource.GetAnnotations().GetLabels()[swarmv1.LabelStack] == stack {
+			own = append(own, resource)
+		}
+	}
+	all := readable(slices.Values(own))
+	slices.SortFunc(all, func(a, b *Record) int { return cmp.Compare(b.Number, a.Number) })
 	return all
 }
 
