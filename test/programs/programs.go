@@ -16,6 +16,7 @@ import (
 const (
 	tiny    = "github.com/skep/skep/test/virtualengine/testdata/tiny"
 	machine = "github.com/skep/skep/test/machine"
+	confine = "github.com/skep/skep/test/confine"
 )
 
 // build returns the contents of the programs, by name.
@@ -25,13 +26,13 @@ var build = sync.OnceValues(func() (map[string][]byte, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", dir+"/", tiny, machine)
+	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", dir+"/", tiny, machine, confine)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // static, since the image has no libc
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build the programs of the tests: %w\n%s", err, out)
 	}
 	files := map[string][]byte{}
-	for _, pkg := range []string{tiny, machine} {
+	for _, pkg := range []string{tiny, machine, confine} {
 		name := filepath.Base(pkg)
 		if files[name], err = os.ReadFile(filepath.Join(dir, name)); err != nil {
 			return nil, err

@@ -33,6 +33,8 @@ type Swarm struct {
 	Daemons map[string]*labtest.Process
 	// DaemonEnv and DaemonFlags are added when a daemon starts, and ScriptEnv when a script does.
 	DaemonEnv, DaemonFlags, ScriptEnv []string
+
+	unit []string // see programs.DaemonUnit
 }
 
 // New starts the machines, without daemons.
@@ -40,6 +42,7 @@ func New(t *testing.T, cfg lab.Config, machines int) *Swarm {
 	labtest.Skip(t)
 	cfg.Exe = programs.LabHelper(t)
 	s := &Swarm{T: t, Exe: labtest.Binary(t), Daemons: map[string]*labtest.Process{}, Manager: "n1"}
+	s.unit = programs.DaemonUnit(t)
 	s.Lab = labtest.Up(t, cfg, machines)
 	s.Dir = filepath.Join(s.Lab.Dir(), "skep")
 	s.Must(os.Mkdir(s.Dir, 0o700))
@@ -87,11 +90,11 @@ func (s *Swarm) Process(machine, exe string, args ...string) *labtest.Process {
 // Host returns the socket of a machine's daemon, as in DOCKER_HOST.
 func (s *Swarm) Host(name string) string { return "unix://" + filepath.Join(s.Dir, name+".sock") }
 
-// Start starts a machine's daemon, and waits until it answers.
+// Start starts a machine's daemon with the restrictions of its packaged unit, and waits until it answers.
 func (s *Swarm) Start(name, exe string) {
-	command := []string{"NO_PROXY=*", "DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1",
-		exe, "daemon", "--state-dir", filepath.Join(s.Dir, name), "-H", s.Host(name)}
-	s.Daemons[name] = s.Process(name, "env", slices.Concat(s.DaemonEnv, command, s.DaemonFlags)...)
+	env := []string{"NO_PROXY=*", "DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1"}
+	command := []string{exe, "daemon", "--state-dir", filepath.Join(s.Dir, name), "-H", s.Host(name)}
+	s.Daemons[name] = s.Process(name, "env", slices.Concat(s.DaemonEnv, env, s.unit, command, s.DaemonFlags)...)
 	s.Eventually(func() error { return labtest.Get(s.Host(name), "/_ping", nil) })
 }
 

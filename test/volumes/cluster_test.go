@@ -93,7 +93,7 @@ func (s *swarm) newNode(t *testing.T, m lab.Machine, flags []string) *node {
 	base := filepath.Join(s.dir, m.Name)
 	n := &node{Machine: m, api: "unix://" + base + ".sock", stateDir: base}
 	n.daemon = &labtest.Process{
-		Lab: s.lab, In: m.Name, Exe: s.exe, Log: base + ".log",
+		Lab: s.lab, In: m.Name, Exe: s.exe, Log: base + ".log", Wrapper: programs.DaemonUnit(t),
 		Args: append([]string{"daemon", "--state-dir", n.stateDir, "-H", n.api}, flags...),
 	}
 	t.Cleanup(func() {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -22,6 +23,8 @@ type Process struct {
 	Exe  string
 	Args []string
 	Log  string // file with its output
+	// Wrapper is a command line that gets Exe and Args as further arguments, and executes them. It may be empty.
+	Wrapper []string
 
 	cmd  *exec.Cmd
 	done chan struct{}
@@ -35,8 +38,9 @@ func (p *Process) Start(tb testing.TB) {
 		tb.Fatal(err)
 	}
 	defer log.Close()
+	argv := slices.Concat(p.Wrapper, []string{p.Exe}, p.Args)
 	// Not the test's context: the process runs until it is stopped.
-	p.cmd = p.Lab.Command(context.Background(), p.In, p.Exe, p.Args...)
+	p.cmd = p.Lab.Command(context.Background(), p.In, argv[0], argv[1:]...)
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	if err := p.cmd.Start(); err != nil {
 		tb.Fatalf("start skep: %v", err)
@@ -87,7 +91,7 @@ func (p *Process) Stop(tb testing.TB) {
 	if err != nil {
 		tb.Error(err)
 	}
-	for _, bad := range []string{"DATA RACE", "panic:", "fault in a request", "fatal error:"} {
+	for _, bad := range []string{"DATA RACE", "panic:", "fault in a request", "fatal error:", "the unit refuses"} {
 		if at := bytes.Index(log, []byte(bad)); at >= 0 {
 			tb.Errorf("the log of skep %s contains %q:\n%s", p.Args[0], bad, log[at:min(len(log), at+4000)])
 		}
