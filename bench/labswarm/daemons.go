@@ -35,6 +35,15 @@ func (s *Swarm) StartServer(ctx context.Context, on *Node, args ...string) error
 	return err
 }
 
+// DaemonOutput returns all that the daemons have printed since the last StopDaemons, including those that have ended.
+func (s *Swarm) DaemonOutput() string {
+	var all strings.Builder
+	for _, daemon := range s.daemons {
+		all.WriteString(daemon.Output())
+	}
+	return all.String()
+}
+
 // StopDaemons stops skep and all other daemons but the engines, and removes the nodes' state.
 func (s *Swarm) StopDaemons() (err error) {
 	var stopping sync.WaitGroup

@@ -130,7 +130,8 @@ func (s *Swarm) Form(ctx context.Context, swarmMode bool) error {
 func (s *Swarm) startSkep(ctx context.Context, n *Node) error {
 	host := "unix://" + n.StateDir + ".sock"
 	args := append([]string{"daemon", "-H", host, "--state-dir", n.StateDir}, s.cfg.DaemonFlags...)
-	daemon, err := s.StartDaemon(n.Name, s.env.Skep, args...)
+	argv := slices.Concat(s.env.DaemonWrapper, []string{s.env.Skep}, args)
+	daemon, err := s.StartDaemon(n.Name, argv[0], argv[1:]...)
 	if err != nil {
 		return err
 	}

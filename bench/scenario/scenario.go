@@ -20,6 +20,8 @@ type Env struct {
 	Skep string // the absolute path of the skep executable; empty without SkepFlag
 	Self string // the path of this program
 	Dir  string // a temporary directory
+	// DaemonWrapper is a command line that executes each skep daemon of a lab. It may be empty.
+	DaemonWrapper []string
 }
 
 // SkepFlag defines the flag -skep.

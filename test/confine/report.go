@@ -32,7 +32,7 @@ type response struct {
 }
 
 // report prints each refused call and lets it fail, until all processes under the filter have ended.
-// labtest.Process looks for its text.
+// labtest.CheckLog looks for its text.
 func report(listener int, names map[uint32]string) error {
 	for {
 		waiting := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}

@@ -1,11 +1,11 @@
 package labtest
 
 import (
-	"bytes"
 	"context"
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -91,9 +91,15 @@ func (p *Process) Stop(tb testing.TB) {
 	if err != nil {
 		tb.Error(err)
 	}
+	CheckLog(tb, "skep "+p.Args[0], string(log))
+}
+
+// CheckLog fails the test if the log of a program shows a crash, a data race, or a system call that its unit refuses.
+func CheckLog(tb testing.TB, program, log string) {
+	tb.Helper()
 	for _, bad := range []string{"DATA RACE", "panic:", "fault in a request", "fatal error:", "the unit refuses"} {
-		if at := bytes.Index(log, []byte(bad)); at >= 0 {
-			tb.Errorf("the log of skep %s contains %q:\n%s", p.Args[0], bad, log[at:min(len(log), at+4000)])
+		if at := strings.Index(log, bad); at >= 0 {
+			tb.Errorf("the log of %s contains %q:\n%s", program, bad, log[at:min(len(log), at+4000)])
 		}
 	}
 }
