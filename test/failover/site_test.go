@@ -45,13 +45,15 @@ func withSite(t *testing.T, test func(*site)) {
 	dir, err := os.MkdirTemp("", "fo") // the paths of sockets must be short
 	must(t, err)
 	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
-	must(t, shop.Run(t.Context(), &scenario.Env{Skep: labtest.Binary(t), Dir: dir}, standbyInterval, func(running *shop.Shop) error {
+	env := &scenario.Env{Skep: labtest.Binary(t), Dir: dir, DaemonWrapper: programs.DaemonUnit(t)}
+	must(t, shop.Run(t.Context(), env, standbyInterval, func(running *shop.Shop) error {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		s := &site{Shop: running, t: t, ctx: ctx}
 		defer s.showFailure()
 		s.awaitReady()
 		test(s)
+		labtest.CheckLog(t, "skep daemon", s.DaemonOutput())
 		return nil
 	}))
 }
