@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/durable"
+	"github.com/skep/skep/internal/lib/faultlog"
 	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -32,6 +33,10 @@ func (s *Server) Run(ctx context.Context) {
 	if s.unreadable != "" {
 		s.log.Warn("volumes cannot move from or to this node", "reason", s.unreadable)
 		return
+	}
+	if err := archive.CheckCacheGuard(); err != nil {
+		s.log.Warn("copies of volumes push other data out of the page cache, which slows databases down", "err", err,
+			faultlog.Lasting("page cache", "Add SystemCallFilter=mincore with systemctl edit skep-daemon, and restart it."))
 	}
 	expiry := time.NewTicker(expiryInterval)
 	defer expiry.Stop()

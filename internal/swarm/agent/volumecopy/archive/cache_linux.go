@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"errors"
 	"os"
 	"unsafe"
 
@@ -11,7 +12,8 @@ import (
 const cacheWindow = 32 << 20
 
 // cacheGuard leaves the page cache as it was before a file was read from start to end. It drops the pages that the reads
-// have loaded, which would displace those that a database needs. Its errors are ignored: they cost only cache.
+// have loaded, which would displace those that a database needs. Its errors cost only cache, so it ignores them.
+// CheckCacheGuard finds the one that would affect all files.
 type cacheGuard struct {
 	file *openFile
 	// cached has the result of mincore for the window that is being read and for the next one, by their offsets.
@@ -60,12 +62,32 @@ func cachedPages(fd int, offset int64, length int) []byte {
 	if err != nil {
 		return nil
 	}
-	pages := make([]byte, (length-1)/os.Getpagesize()+1)
-	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), uintptr(length), uintptr(unsafe.Pointer(&pages[0])))
-	if unix.Munmap(mapped) != nil || errno != 0 {
+	pages, err := mincore(mapped)
+	if unix.Munmap(mapped) != nil || err != nil {
 		return nil
 	}
 	return pages
+}
+
+// CheckCacheGuard returns an error if this process may not ask which pages are cached. Each copy then leaves all that it
+// has read in the page cache.
+func CheckCacheGuard() error {
+	mapped, err := unix.Mmap(-1, 0, os.Getpagesize(), unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	if err != nil {
+		return os.NewSyscallError("mmap", err)
+	}
+	_, err = mincore(mapped)
+	return errors.Join(err, unix.Munmap(mapped))
+}
+
+func mincore(mapped []byte) ([]byte, error) {
+	pages := make([]byte, (len(mapped)-1)/os.Getpagesize()+1)
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE,
+		uintptr(unsafe.Pointer(&mapped[0])), uintptr(len(mapped)), uintptr(unsafe.Pointer(&pages[0])))
+	if errno != 0 {
+		return nil, os.NewSyscallError("mincore", errno)
+	}
+	return pages, nil
 }
 
 // cacheAllowance returns how many bytes of busy files a pass leaves in the cache: a quarter of the machine's memory.
