@@ -69,7 +69,7 @@ func TestBackupFile_isWrittenAtomically(t *testing.T) {
 		t.Errorf("the failed backup left the files %v, %v", left, err)
 	}
 	errs.Reset()
-	if run("restore", "-d", filepath.Join(dir, "state"), file) == 0 || !strings.Contains(errs.String(), "needs its key") {
+	if run("restore", "-d", filepath.Join(dir, "state"), "-") == 0 || !strings.Contains(errs.String(), "needs its key") {
 		t.Errorf("restore without a key: got %s", errs.String())
 	}
 	errs.Reset()

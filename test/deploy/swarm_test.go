@@ -45,6 +45,7 @@ func TestJourney_deploy(t *testing.T) {
 	run("health checks mean what they do in Compose", testHealth)
 	run("a server with uploads is released without a failed request", testUploads)
 	run("a task keeps its fixed address", testFixedAddress)
+	run("a backup says that it lacks the data of a stack", testBackupOfStack)
 	run("docker runs skep as a plugin", testPlugin)
 }
 
@@ -111,7 +112,7 @@ func (s *swarm) startDaemon(t *testing.T, m lab.Machine) (host string) {
 	base := filepath.Join(s.home, m.Name)
 	host = "unix://" + base + ".sock"
 	daemon := &labtest.Process{
-		Lab: s.lab, In: m.Name, Exe: s.exe, Log: base + ".log",
+		Lab: s.lab, In: m.Name, Exe: s.exe, Log: base + ".log", Wrapper: programs.DaemonUnit(t),
 		Args: []string{"daemon", "--state-dir", base, "-H", host},
 	}
 	t.Cleanup(func() {

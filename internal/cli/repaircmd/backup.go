@@ -22,6 +22,9 @@ import (
 // appear in the process list.
 const backupKeyEnv = "SKEP_BACKUP_KEY"
 
+// noVolumes is in the help and the output of skep backup and skep restore, whose names promise more than they do.
+const noVolumes = "A backup has no volumes or images, only the swarm's state."
+
 // backupFlags are the flags of skep backup.
 type backupFlags struct {
 	stateDir, socket, keyFile string
@@ -33,12 +36,15 @@ func newBackupCommand() *cobra.Command {
 	var f backupFlags
 	cmd := &cobra.Command{
 		Use:   "backup [flags] {FILE | --keep N DIRECTORY | --create-key FILE}",
-		Short: "Write an encrypted backup of the swarm's state to a file",
+		Short: "Write an encrypted backup of the swarm's state, without volumes",
 		Long: `Write an encrypted backup of the swarm's state to a file.
 
+` + noVolumes + `
+To save stacks with their data, use skep snapshot create.
+
 Run this command on a manager. The manager keeps running. The backup contains
-everything committed before it started, including secrets. If FILE is -, the
-backup is written to standard output.
+the services, networks, secrets and users that exist when it starts. If FILE is -,
+the backup is written to standard output.
 
 If you don't provide a key, skep generates one and prints it once.
 
@@ -83,6 +89,9 @@ func (f *backupFlags) writeFile(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
+	if err := f.explainScope(cmd, path); err != nil {
+		return err
+	}
 	write := func(to io.Writer) error { return node.Backup(cmd.Context(), f.controlSocket(), to, key) }
 	if path == "-" {
 		err = write(cmd.OutOrStdout())
@@ -97,6 +106,28 @@ func (f *backupFlags) writeFile(cmd *cobra.Command, path string) error {
 		f.record(cmd)
 	}
 	return err
+}
+
+// explainScope says that the backup at path will have no volumes. The name of a stack stays a valid path, because
+// scripts may use it. If that path exists, it may be the stack's project, so the error does not advise its removal.
+func (f *backupFlags) explainScope(cmd *cobra.Command, path string) error {
+	isStack, _ := node.HasStack(cmd.Context(), f.controlSocket(), path) // the backup reports a manager that fails
+	if !isStack {
+		noteNoVolumes(cmd)
+		return nil
+	}
+	advice := "To save the stack with its data, run skep snapshot create " + path
+	if _, err := os.Lstat(path); err == nil {
+		return fmt.Errorf("%s already exists, and skep backup takes a new file, not a stack. %s", path, advice)
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: this writes a file named %s, and does NOT save the data of the stack %s.\n%s\n%s\n",
+		path, path, noVolumes, advice)
+	return nil
+}
+
+// noteNoVolumes writes to standard error, because standard output may have the backup or its path.
+func noteNoVolumes(cmd *cobra.Command) {
+	fmt.Fprintln(cmd.ErrOrStderr(), noVolumes, "To save data, use skep snapshot create.")
 }
 
 // writeToArchive adds a backup to dir and removes old ones. It never prints a key: its output goes to the journal.
@@ -146,6 +177,7 @@ func (f *backupFlags) writeToArchive(cmd *cobra.Command, dir string) error {
 		return err
 	}
 	f.record(cmd)
+	noteNoVolumes(cmd)
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), path)
 	return err
 }

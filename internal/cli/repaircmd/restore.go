@@ -3,6 +3,7 @@ package repaircmd
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"strings"
 
@@ -18,8 +19,11 @@ func newRestoreCommand() *cobra.Command {
 	var showsKey bool
 	cmd := &cobra.Command{
 		Use:   "restore [flags] {FILE | --from-docker DIRECTORY}",
-		Short: "Restore a swarm from a backup, or from a Docker manager's directory",
+		Short: "Restore a swarm's state, without volumes, from a backup or a Docker manager",
 		Long: `Restore a swarm from a backup, or from a Docker manager's directory.
+
+` + noVolumes + `
+To bring stacks back with their data, use skep snapshot restore.
 
 This command creates the state directory of a single manager. Start skep daemon with
 this directory to run a swarm with the nodes, services, secrets and join tokens of
@@ -83,12 +87,16 @@ prints both, so try each with a --state-dir of its own.`,
 }
 
 func restoreBackup(cmd *cobra.Command, r node.RestoreRequest, path, keyFile string, showsKey bool) (string, error) {
+	if err := checkBackupFile(path); err != nil {
+		return "", err
+	}
 	key, made, err := backupKey(keyFile, os.Getenv)
 	switch {
 	case err != nil:
 		return "", err
 	case made:
-		return "", errors.New("restoring a backup needs its key: provide it with --key-file or $" + backupKeyEnv)
+		return "", errors.New("restoring a backup needs its key: provide it with --key-file or $" + backupKeyEnv + ". " +
+			noVolumes + " To bring data back, use skep snapshot restore")
 	}
 	from := cmd.InOrStdin()
 	if path != "-" {
@@ -106,6 +114,27 @@ func restoreBackup(cmd *cobra.Command, r node.RestoreRequest, path, keyFile stri
 	return restoreSummary(restored, r.Dir, showsKey), nil
 }
 
+// checkBackupFile returns an error if path is missing or a directory. The user may have named a stack then.
+func checkBackupFile(path string) error {
+	if path == "-" {
+		return nil
+	}
+	found, err := os.Stat(path)
+	isMissing := errors.Is(err, fs.ErrNotExist)
+	if err != nil && !isMissing {
+		return err
+	}
+	if !isMissing && !found.IsDir() {
+		return nil
+	}
+	stack := path
+	if strings.ContainsAny(path, "/.") {
+		stack = "STACK"
+	}
+	return fmt.Errorf("there is no file %s. skep restore reads a file of skep backup, which has no volumes. "+
+		"To bring a stack back with its data, run skep snapshot restore %s", path, stack)
+}
+
 func restoreSummary(r *node.Restored, dir string, showsKey bool) string {
 	var b strings.Builder
 	describeRestored(&b, r, dir)
@@ -113,6 +142,7 @@ func restoreSummary(r *node.Restored, dir string, showsKey bool) string {
 	if len(r.Managers) > 0 {
 		fmt.Fprintf(&b, "Do not start these previous managers with their old state:\n  %s\n", strings.Join(r.Managers, "\n  "))
 	}
+	fmt.Fprintln(&b, noVolumes, "To bring lost data back, use skep snapshot restore.")
 	b.WriteString(describeHomes(r.Volumes))
 	fmt.Fprintln(&b, "Join tokens and users are those of the backup, even if they were rotated or removed since.")
 	switch {

@@ -81,9 +81,22 @@ func TestRestore_needsTheKeyOfTheBackup(t *testing.T) {
 	}
 }
 
+func TestRestore_leadsFromTheNameOfAStackToSnapshots(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.Mkdir("project", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name, stack := range map[string]string{"shop": "shop", "project": "project", "swarm.backup": "STACK"} {
+		_, err := runRestore(t, "--state-dir", t.TempDir(), name)
+		if err == nil || !strings.HasSuffix(err.Error(), "skep snapshot restore "+stack) {
+			t.Errorf("%s: got error %v", name, err)
+		}
+	}
+}
+
 func TestRestoreSummary_warnsOfTheOldManagers(t *testing.T) {
 	got := restoreSummary(&node.Restored{ClusterID: "c1", Nodes: 3, Services: 2, Managers: []string{"node1", "node2"}, UnlockKey: "SWMKEY-1-x"}, "/state", false)
-	for _, want := range []string{"/state: 3 nodes, 2 services.", "Do not start these previous managers with their old state:\n  node1\n  node2\n", "--show-unlock-key"} {
+	for _, want := range []string{"/state: 3 nodes, 2 services.", "Do not start these previous managers with their old state:\n  node1\n  node2\n", "--show-unlock-key", "no volumes", "skep snapshot restore"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is not in\n%s", want, got)
 		}

@@ -88,6 +88,23 @@ func SwarmID(ctx context.Context, controlSocket string) (string, error) {
 	return found.GetClusters()[0].GetId(), nil
 }
 
+// HasStack reports whether the swarm of the manager at controlSocket has services of the stack with this name.
+func HasStack(ctx context.Context, controlSocket, name string) (bool, error) {
+	conn, err := dialControl(controlSocket)
+	if err != nil {
+		return false, err
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	filters := &swarmv1.ListServicesRequest_Filters{Labels: map[string]string{swarmv1.LabelStack: name}}
+	found, err := swarmv1.NewControlClient(conn).ListServices(ctx, &swarmv1.ListServicesRequest{Filters: filters})
+	if err != nil {
+		return false, fmt.Errorf("list the services of %s: %s", name, status.Convert(err).Message())
+	}
+	return len(found.GetServices()) > 0, nil
+}
+
 // IsWorker reports whether dir is the state directory of a member of a swarm that has no manager's state.
 func IsWorker(dir string) bool {
 	set, err := folder(dir).settings()
