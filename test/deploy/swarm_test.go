@@ -45,6 +45,7 @@ func TestJourney_deploy(t *testing.T) {
 	run("health checks mean what they do in Compose", testHealth)
 	run("a server with uploads is released without a failed request", testUploads)
 	run("a task keeps its fixed address", testFixedAddress)
+	run("a tmpfs belongs to the user that its options name", testTmpfsOwner)
 	run("a backup says that it lacks the data of a stack", testBackupOfStack)
 	run("docker runs skep as a plugin", testPlugin)
 }

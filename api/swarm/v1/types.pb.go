@@ -755,6 +755,7 @@ const (
 	Cause_HOST_PORT_IN_USE       Cause_Kind = 19
 	Cause_MAX_REPLICAS_PER_NODE  Cause_Kind = 20
 	Cause_NO_CLUSTER_VOLUMES     Cause_Kind = 21
+	Cause_NO_TMPFS_OWNER         Cause_Kind = 22
 	// Only managers find these.
 	Cause_NO_SUITABLE_NODE  Cause_Kind = 40
 	Cause_WAITS_FOR_SERVICE Cause_Kind = 41
@@ -816,6 +817,7 @@ var (
 		19: "HOST_PORT_IN_USE",
 		20: "MAX_REPLICAS_PER_NODE",
 		21: "NO_CLUSTER_VOLUMES",
+		22: "NO_TMPFS_OWNER",
 		40: "NO_SUITABLE_NODE",
 		41: "WAITS_FOR_SERVICE",
 		42: "WAITS_FOR_NODE",
@@ -864,6 +866,7 @@ var (
 		"HOST_PORT_IN_USE":       19,
 		"MAX_REPLICAS_PER_NODE":  20,
 		"NO_CLUSTER_VOLUMES":     21,
+		"NO_TMPFS_OWNER":         22,
 		"NO_SUITABLE_NODE":       40,
 		"WAITS_FOR_SERVICE":      41,
 		"WAITS_FOR_NODE":         42,
@@ -7222,7 +7225,7 @@ const file_api_swarm_v1_types_proto_rawDesc = "" +
 	"applied_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tappliedAt\x120\n" +
 	"\x05cause\x18\xe8\a \x01(\v2\x19.docker.swarmkit.v1.CauseR\x05cause\x12&\n" +
 	"\x0ecause_checksum\x18\xe9\a \x01(\aR\rcauseChecksumB\x10\n" +
-	"\x0eruntime_status\"\x88\n" +
+	"\x0eruntime_status\"\x9c\n" +
 	"\n" +
 	"\x05Cause\x122\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1e.docker.swarmkit.v1.Cause.KindR\x04Kind\x12\x18\n" +
@@ -7235,7 +7238,7 @@ const file_api_swarm_v1_types_proto_rawDesc = "" +
 	"DataNotice\x1aS\n" +
 	"\aRefusal\x122\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1e.docker.swarmkit.v1.Cause.KindR\x04Kind\x12\x14\n" +
-	"\x05nodes\x18\x02 \x01(\x05R\x05Nodes\"\xa2\a\n" +
+	"\x05nodes\x18\x02 \x01(\x05R\x05Nodes\"\xb6\a\n" +
 	"\x04Kind\x12\b\n" +
 	"\x04NONE\x10\x00\x12\t\n" +
 	"\x05OTHER\x10\x01\x12\x15\n" +
@@ -7251,7 +7254,8 @@ const file_api_swarm_v1_types_proto_rawDesc = "" +
 	"\x14UNSUPPORTED_PLATFORM\x10\x12\x12\x14\n" +
 	"\x10HOST_PORT_IN_USE\x10\x13\x12\x19\n" +
 	"\x15MAX_REPLICAS_PER_NODE\x10\x14\x12\x16\n" +
-	"\x12NO_CLUSTER_VOLUMES\x10\x15\x12\x14\n" +
+	"\x12NO_CLUSTER_VOLUMES\x10\x15\x12\x12\n" +
+	"\x0eNO_TMPFS_OWNER\x10\x16\x12\x14\n" +
 	"\x10NO_SUITABLE_NODE\x10(\x12\x15\n" +
 	"\x11WAITS_FOR_SERVICE\x10)\x12\x12\n" +
 	"\x0eWAITS_FOR_NODE\x10*\x12\x14\n" +

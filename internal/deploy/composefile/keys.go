@@ -133,7 +133,7 @@ func effects() []Row {
 			Text: "mounts of the types `volume`, `bind` and `tmpfs`, which [keep their data](../applications/project-data.md)"},
 		{Keys: "volumes.bind.create_host_path", Text: "a path is created only if no node has it. With `false`, that is refused"},
 		{Keys: "volumes.bind.selinux", Text: "refused for a path of a node if the manager's engine uses SELinux"},
-		{Keys: "tmpfs", Text: "with the options `size`, `mode`, `ro` and `exec`. Others that are no default are refused"},
+		{Keys: "tmpfs", Text: "with the options `size`, `mode`, `uid`, `gid`, `ro` and `exec`. Others that are no default are refused"},
 		{Keys: "use_api_socket",
 			Text: "mounts [the socket](../applications/routers.md#which-socket-a-task-gets), without logins"},
 		{Keys: "secrets secrets.source secrets.target secrets.uid secrets.gid secrets.mode configs configs.source " +

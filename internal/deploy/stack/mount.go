@@ -12,8 +12,11 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tmpfs"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -139,7 +142,11 @@ func (w *workload) addTmpfs(entry string) {
 			m.ReadOnly = true
 		case "exec":
 			w.needsAPI(46, "tmpfs")
-			m.TmpfsOptions.Options = [][]string{{"exec"}}
+			m.TmpfsOptions.Options = append(m.TmpfsOptions.Options, []string{"exec"})
+		case "uid", "gid":
+			owner := tmpfs.Option{name, value}
+			err = owner.Check()
+			m.TmpfsOptions.Options = append(m.TmpfsOptions.Options, owner)
 		case "size":
 			m.TmpfsOptions.SizeBytes, err = units.RAMInBytes(value)
 		case "mode":
@@ -147,11 +154,23 @@ func (w *workload) addTmpfs(entry string) {
 			mode, err = strconv.ParseUint(value, 8, 12)
 			m.TmpfsOptions.Mode = os.FileMode(mode)
 		default:
-			w.refuse("tasks cannot have the option "+name+"; use size, mode, ro and exec", "tmpfs")
+			w.refuse("tasks cannot have the option "+name+"; use size, mode, uid, gid, ro and exec", "tmpfs")
 		}
 		if err != nil {
 			w.refuse(option+" is invalid", "tmpfs")
 		}
 	}
+	setsOwner := func(option []string) bool { return tmpfs.Option(option).SetsOwner() }
+	if slices.ContainsFunc(m.TmpfsOptions.Options, setsOwner) && !w.target.supportsTmpfsOwner() {
+		w.refuse("uid and gid need skep 0.5.0 or later on all managers; without them, mode=1777 lets each user write", "tmpfs")
+	}
 	w.addMount(m)
+}
+
+// supportsTmpfsOwner reports whether all managers keep a tmpfs with uid or gid off the nodes that would ignore these.
+func (t *Target) supportsTmpfsOwner() bool {
+	isTooOld := func(n swarm.Node) bool {
+		return n.ManagerStatus != nil && !extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).TmpfsOwner
+	}
+	return t.Skep && !slices.ContainsFunc(t.NodeList, isTooOld)
 }

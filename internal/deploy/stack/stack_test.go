@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/composefile/composetest"
 	"github.com/skep/skep/internal/deploy/projectpath"
@@ -88,7 +90,8 @@ func TestNew_refusesValuesByName(t *testing.T) {
 		`restart: sometimes`:                                 "restart: use",
 		`ports: ["8000-8005:80"]`:                            "ports.published: 8000-8005 is not one port",
 		`ports: ["127.0.0.1::80"]`:                           "ports.host_ip: a port with an address needs",
-		`tmpfs: ["/run:uid=5"]`:                              "tmpfs: tasks cannot have the option uid",
+		`tmpfs: ["/run:suid"]`:                               "tmpfs: tasks cannot have the option suid",
+		`tmpfs: ["/run:uid=app"]`:                            "tmpfs: uid=app is invalid",
 		`dns: resolver`:                                      "dns: resolver is no IP address",
 		`gpus: [{device_ids: ["0"]}]`:                        "gpus: the swarm chooses",
 		`build: https://example.com/a.git`:                   "build: the context https://example.com/a.git is no directory",
@@ -104,6 +107,7 @@ func TestNew_refusesValuesByName(t *testing.T) {
 func TestNew_refusesWhatDockersSwarmWouldDrop(t *testing.T) {
 	docker := stack.Target{API: apiversion.Version{Major: 1, Minor: 41}, Nodes: 2}
 	for keys, want := range map[string]string{
+		`tmpfs: ["/run:uid=5"]`:                      "tmpfs: uid and gid need skep 0.5.0",
 		`shm_size: 1g`:                               "shm_size: this needs a swarm of skep",
 		`ports: ["127.0.0.1:80:80"]`:                 "ports.host_ip: this needs a swarm of skep",
 		`deploy: {labels: {skep.autoscale: a}}`:      "deploy.labels.skep.autoscale: this needs",
@@ -114,6 +118,15 @@ func TestNew_refusesWhatDockersSwarmWouldDrop(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", keys, err, want)
 		}
+	}
+}
+
+func TestNew_refusesTheOwnerOfATmpfsWhileAManagerIsOlder(t *testing.T) {
+	target := skep()
+	target.NodeList = []swarm.Node{{ManagerStatus: &swarm.ManagerStatus{}}}
+	_, err := translate(t, target, `tmpfs: ["/run:uid=5"]`, map[string]string{})
+	if err == nil || !strings.Contains(err.Error(), "on all managers; without them, mode=1777") {
+		t.Errorf("got error %v", err)
 	}
 }
 

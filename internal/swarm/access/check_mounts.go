@@ -2,7 +2,6 @@ package access
 
 import (
 	"cmp"
-	"encoding/json"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tmpfs"
 )
 
 const mountsPath = containerPath + "Mounts"
@@ -89,16 +89,11 @@ func (u *User) checkVolumeOptions(o *swarmv1.Mount_VolumeOptions) error {
 
 // checkTmpfsOptions takes the stored form of the options: a list of lists in JSON.
 func (u *User) checkTmpfsOptions(text string) error {
-	if text == "" {
-		return nil
-	}
-	var options [][]string
-	err := json.Unmarshal([]byte(text), &options)
-	isDenied := func(option []string) bool {
-		return len(option) != 1 || !slices.Contains([]string{"exec", "noexec", "nosuid", "nodev"}, option[0])
-	}
+	options, err := tmpfs.Parse(text)
+	isDenied := func(option tmpfs.Option) bool { return option.Check() != nil }
 	if err != nil || slices.ContainsFunc(options, isDenied) {
-		return u.deny("set %s.TmpfsOptions.Options to %q: use only exec, noexec, nosuid and nodev", mountsPath, text)
+		return u.deny("set %s.TmpfsOptions.Options to %q: use only exec, noexec, nosuid, nodev, and uid and gid with numbers",
+			mountsPath, text)
 	}
 	return nil
 }

@@ -93,6 +93,8 @@ func TestCheckService_namesTheFieldAndTheRole(t *testing.T) {
 		{inContainer(`mounts{type:CLUSTER source:"shop_data"}`), "type cluster"},
 		{inContainer(`mounts{type:TMPFS tmpfs_options{size_bytes:1 options:'[["exec"]]'}}`), ""},
 		{inContainer(`mounts{type:TMPFS tmpfs_options{options:'[["dev"]]'}}`), "TmpfsOptions.Options"},
+		{inContainer(`mounts{type:TMPFS tmpfs_options{options:'[["uid","5"],["gid","0"]]'}}`), ""},
+		{inContainer(`mounts{type:TMPFS tmpfs_options{options:'[["uid","5,dev"]]'}}`), "TmpfsOptions.Options"},
 		{inContainer(`mounts{type:TMPFS tmpfs_options{options:'dev'}}`), "TmpfsOptions.Options"},
 		{volumeMount(`target:"/anonymous"`), ""},
 		{volumeMount(`source:"shop_data" volume_options{subpath:"a/b" driver_config{name:"local"}}`), ""},

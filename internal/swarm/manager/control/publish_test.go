@@ -80,6 +80,16 @@ func TestReadSocket_isRefusedWhileAManagerWouldIgnoreIt(t *testing.T) {
 	wantError(t, err, codes.FailedPrecondition, refusal)
 }
 
+func TestTmpfsOwner_isRefusedWhileAManagerWouldIgnoreIt(t *testing.T) {
+	s := newSwarm(t, skepNode("old", swarmv1.NodeRole_MANAGER, true))
+	_, err := s.tryService(t, webSpec("web", func(s *swarmv1.ServiceSpec) {
+		options := &swarmv1.Mount_TmpfsOptions{Options: `[["uid","5"]]`}
+		s.Task.GetContainer().Mounts = []*swarmv1.Mount{{Type: swarmv1.Mount_TMPFS, Target: "/run", TmpfsOptions: options}}
+	}))
+	wantError(t, err, codes.FailedPrecondition, "node old does not support a tmpfs with uid or gid, and as a manager "+
+		"could start tasks without that owner: upgrade skep there, or make it a worker")
+}
+
 func TestBoundPorts_areRefusedOnTheHostNetwork(t *testing.T) {
 	spec := &swarmv1.NetworkSpec{Annotations: called("host"), DriverConfig: &swarmv1.Driver{Name: "host"}}
 	s := newSwarm(t, &swarmv1.Network{Id: "hostid", Spec: spec})

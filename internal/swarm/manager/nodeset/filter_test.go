@@ -70,6 +70,17 @@ func supportsReadSocket(n *swarmv1.Node) {
 	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, can.Plugins()...)
 }
 
+func withTmpfsOwner() *swarmv1.Task {
+	owned := &swarmv1.Mount{Type: swarmv1.Mount_TMPFS, TmpfsOptions: &swarmv1.Mount_TmpfsOptions{Options: `[["gid","5"]]`}}
+	container := &swarmv1.ContainerSpec{Mounts: []*swarmv1.Mount{owned}}
+	return &swarmv1.Task{Spec: &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}}}
+}
+
+func supportsTmpfsOwner(n *swarmv1.Node) {
+	can := extension.Capabilities{TmpfsOwner: true}
+	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, can.Plugins()...)
+}
+
 func supportsSocket(n *swarmv1.Node) {
 	can := extension.Capabilities{Socket: true}
 	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, can.Plugins()...)
@@ -160,6 +171,8 @@ func TestFits(t *testing.T) {
 			name: "the socket that reads on an older node", node: node("n", manager, supportsSocket),
 			task: withReadSocket(), want: "label skep.socket=read not supported on 1 node",
 		},
+		{name: "a tmpfs with an owner", node: node("n", supportsTmpfsOwner), task: withTmpfsOwner()},
+		{name: "that tmpfs on an older node", task: withTmpfsOwner(), want: "tmpfs with uid or gid not supported on 1 node"},
 		{name: "the cluster's socket", node: node("n", manager, supportsSocket), task: withClusterSocket()},
 		{name: "that socket on a worker", node: node("n", supportsSocket), task: withClusterSocket(), want: noSocket},
 		{name: "that socket on an older manager", node: node("n", manager), task: withClusterSocket(), want: noSocket},

@@ -9,6 +9,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tmpfs"
 )
 
 // Strategy determines which of the suitable nodes is preferred.
@@ -40,6 +41,7 @@ type Group struct {
 	bound       bool // has ports that are bound to addresses
 	socket      bool // needs the socket that shows all nodes
 	reads       bool // must get the socket that only reads
+	tmpfsOwner  bool // has a tmpfs with uid or gid
 	plugins     []plugin
 	expressions []string // the text of all constraints
 	constraints constraint.Set
@@ -72,6 +74,7 @@ func NewGroup(t *swarmv1.Task, networks []string, strategy Strategy) *Group {
 	g.generic, g.run = slices.Concat(spec.GetResources().GetReservations().GetGeneric(), run.Generic()), run != nil
 	g.bound = skeplabel.HasPublish(t.GetServiceAnnotations())
 	g.reads = skeplabel.WantsReadSocket(spec)
+	g.tmpfsOwner = tmpfs.HasOwner(spec)
 	g.socket = skeplabel.WantsClusterSocket(spec) // not constraint.OfTask, so that the task can show the reason
 	// Invalid constraints match no node, so the user sees the problem in the task's status.
 	g.expressions = spec.GetPlacement().GetConstraints()
@@ -202,6 +205,8 @@ func (g *Group) check(n *swarmv1.Node) reason {
 		return boundPorts
 	case g.reads && !extension.CapabilitiesOf(n.GetDescription()).ReadSocket:
 		return readSocket
+	case g.tmpfsOwner && !extension.CapabilitiesOf(n.GetDescription()).TmpfsOwner:
+		return tmpfsOwner
 	case !g.constraints.Match(n):
 		return constraints
 	case g.socket && (n.GetRole() != swarmv1.NodeRole_MANAGER || !extension.CapabilitiesOf(n.GetDescription()).Socket):

@@ -28,8 +28,9 @@ const (
 	ports       = reason(swarmv1.Cause_HOST_PORT_IN_USE)
 	replicas    = reason(swarmv1.Cause_MAX_REPLICAS_PER_NODE)
 	volumes     = reason(swarmv1.Cause_NO_CLUSTER_VOLUMES)
+	tmpfsOwner  = reason(swarmv1.Cause_NO_TMPFS_OWNER)
 
-	reasons = volumes + 1 // the size of a table with an entry for each reason
+	reasons = tmpfsOwner + 1 // the size of a table with an entry for each reason
 )
 
 func (why reason) kind() swarmv1.Cause_Kind { return swarmv1.Cause_Kind(why) }

@@ -32,6 +32,8 @@ type Capabilities struct {
 	Socket bool
 	// ReadSocket is set if the node supports the container label skep.socket=read. Other nodes would ignore it.
 	ReadSocket bool
+	// TmpfsOwner is set if the node supports the options uid and gid of a tmpfs. Other nodes may ignore them.
+	TmpfsOwner bool
 	// History is set if the node, as the leader, keeps what the histories of stacks need.
 	History bool
 	// Held is set if the node, as the leader, supports skeplabel.HeldLabel. Other leaders would start the service.
@@ -62,6 +64,7 @@ const (
 	pluginManager       = "Manager"
 	pluginServiceLabel  = "Service label"
 	pluginTaskSocket    = "Task socket"
+	pluginTmpfs         = "Tmpfs option"
 	pluginVolumeMoves   = "Volume moves"
 	pluginHistory       = "Deploy history"
 	pluginNetwork       = "Network"
@@ -115,6 +118,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.Socket = true
 	case kind == pluginTaskSocket && name == skeplabel.SocketRead:
 		c.ReadSocket = true
+	case kind == pluginTmpfs && name == "owner":
+		c.TmpfsOwner = true
 	case kind == pluginHistory && name == "skep":
 		c.History = true
 	case kind == pluginVolumeMoves && name == "skep":
@@ -152,6 +157,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.Leases, pluginServiceLabel, skeplabel.Failover)
 	add(c.Socket, pluginTaskSocket, skeplabel.SocketCluster)
 	add(c.ReadSocket, pluginTaskSocket, skeplabel.SocketRead)
+	add(c.TmpfsOwner, pluginTmpfs, "owner")
 	add(c.History, pluginHistory, "skep")
 	add(c.MovesVolumes, pluginVolumeMoves, "skep")
 	add(c.Networks, pluginNetwork, CarrierSkep)

@@ -19,6 +19,7 @@ var sentences = map[swarmv1.Cause_Kind]string{
 	swarmv1.Cause_HOST_PORT_IN_USE:       "The port that the task publishes on its node is in use on every suitable node.",
 	swarmv1.Cause_MAX_REPLICAS_PER_NODE:  "Every suitable node has as many tasks of this service as it may have.",
 	swarmv1.Cause_NO_CLUSTER_VOLUMES:     "The service mounts a cluster volume, which skep does not support.",
+	swarmv1.Cause_NO_TMPFS_OWNER:         "A tmpfs with uid or gid needs a node with skep 0.5.0 or later.",
 	swarmv1.Cause_NO_SUITABLE_NODE:       "No node can take the task now.",
 	swarmv1.Cause_WAITS_FOR_SERVICE:      "The task waits for another service.",
 	swarmv1.Cause_WAITS_FOR_VOLUME:       "The task waits for the data of its volume, instead of starting without it.",

@@ -33,6 +33,7 @@ var refusals = map[swarmv1.Cause_Kind]string{
 	swarmv1.Cause_HOST_PORT_IN_USE:       "host-mode port already in use",
 	swarmv1.Cause_MAX_REPLICAS_PER_NODE:  "max replicas per node limit exceed",
 	swarmv1.Cause_NO_CLUSTER_VOLUMES:     "cluster volumes not supported",
+	swarmv1.Cause_NO_TMPFS_OWNER:         "tmpfs with uid or gid not supported",
 }
 
 // RefusalText returns the words for the kind of a refusal, and "" for other kinds.

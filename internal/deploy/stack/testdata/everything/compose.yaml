@@ -57,7 +57,7 @@ services:
       - {type: bind, source: /srv, target: /srv, read_only: true, consistency: cached,
          bind: {propagation: rslave, recursive: disabled, create_host_path: true}}
       - {type: tmpfs, target: /cache, tmpfs: {size: 1m, mode: 0700}}
-    tmpfs: ["/run:size=2m,mode=755,exec"]
+    tmpfs: ["/run:size=2m,mode=755,uid=5,gid=6,exec"]
     deploy:
       mode: replicated
       replicas: 2

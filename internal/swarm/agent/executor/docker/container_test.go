@@ -69,10 +69,14 @@ func TestPrepare_rejectsUnsupportedOptions(t *testing.T) {
 		"named pipe":     {mount(&swarmv1.Mount{Type: swarmv1.Mount_NPIPE}), "mount /x: named pipes are only supported on Windows"},
 		"cluster volume": {mount(&swarmv1.Mount{Type: swarmv1.Mount_CLUSTER}), "mount /x: this node cannot mount volumes of the type cluster"},
 		"tmpfs":          {mount(&swarmv1.Mount{Type: swarmv1.Mount_TMPFS, TmpfsOptions: &swarmv1.Mount_TmpfsOptions{Options: "noexec"}}), `mount /x: tmpfs options "noexec" are not a list of lists`},
-		"name server":    {&swarmv1.ContainerSpec{Image: "a:1", DnsConfig: &swarmv1.ContainerSpec_DNSConfig{Nameservers: []string{"dns"}}}, `the name server "dns" is not an IP address`},
-		"image":          {&swarmv1.ContainerSpec{Image: "a::b"}, `image "a::b": invalid reference format`},
-		"seccomp":        {&swarmv1.ContainerSpec{Image: "a:1", Privileges: &swarmv1.Privileges{Seccomp: &swarmv1.Privileges_SeccompOpts{Mode: swarmv1.Privileges_SeccompOpts_CUSTOM, Profile: []byte("{")}}}, "the seccomp profile is not valid JSON"},
-		"no container":   {nil, "this node runs only containers, and the task has none"},
+		"tmpfs option": {
+			mount(&swarmv1.Mount{Type: swarmv1.Mount_TMPFS, TmpfsOptions: &swarmv1.Mount_TmpfsOptions{Options: `[["dev"]]`}}),
+			`mount /x: tasks cannot have the tmpfs option "dev": use uid, gid, exec, noexec, nosuid or nodev`,
+		},
+		"name server":  {&swarmv1.ContainerSpec{Image: "a:1", DnsConfig: &swarmv1.ContainerSpec_DNSConfig{Nameservers: []string{"dns"}}}, `the name server "dns" is not an IP address`},
+		"image":        {&swarmv1.ContainerSpec{Image: "a::b"}, `image "a::b": invalid reference format`},
+		"seccomp":      {&swarmv1.ContainerSpec{Image: "a:1", Privileges: &swarmv1.Privileges{Seccomp: &swarmv1.Privileges_SeccompOpts{Mode: swarmv1.Privileges_SeccompOpts_CUSTOM, Profile: []byte("{")}}}, "the seccomp profile is not valid JSON"},
+		"no container": {nil, "this node runs only containers, and the task has none"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			given := task("t1", test.spec)

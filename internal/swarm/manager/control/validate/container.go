@@ -9,6 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/volumespec"
+	"github.com/skep/skep/internal/swarm/model/tmpfs"
 )
 
 func container(spec *swarmv1.ContainerSpec) error {
@@ -50,6 +51,20 @@ func mounts(all []*swarmv1.Mount) error {
 		}
 		if m.GetType() == swarmv1.Mount_TMPFS && m.GetSource() != "" {
 			return invalid("ContainerSpec: tmpfs mount at %s: it cannot have a source", target)
+		}
+		if err := tmpfsOwner(m); err != nil {
+			return invalid("ContainerSpec: tmpfs mount at %s: %v", target, err)
+		}
+	}
+	return nil
+}
+
+// tmpfsOwner checks uid and gid. The node checks the other options, which stored specs may have with any value.
+func tmpfsOwner(m *swarmv1.Mount) error {
+	options, _ := tmpfs.Parse(m.GetTmpfsOptions().GetOptions())
+	for _, option := range options {
+		if err := option.Check(); err != nil && option.SetsOwner() {
+			return err
 		}
 	}
 	return nil

@@ -10,28 +10,33 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tmpfs"
 )
 
-// Requirement is a label that no manager may ignore.
+// Requirement is a feature, such as a label, that no manager may ignore.
 type Requirement struct {
-	label, harm string
-	isMet       func(extension.Capabilities) bool
+	feature, harm string
+	isMet         func(extension.Capabilities) bool
 }
 
 // NewRequirements returns the requirements that spec adds to those of old, which is nil for a new service.
 func NewRequirements(old, spec *swarmv1.ServiceSpec) (all []Requirement) {
 	was, is := old.GetAnnotations(), spec.GetAnnotations()
 	if skeplabel.HasPublish(is) && !skeplabel.SamePublish(was, is) {
-		all = append(all, Requirement{skeplabel.Publish, "would open the ports on all addresses",
+		all = append(all, Requirement{"the label " + skeplabel.Publish, "would open the ports on all addresses",
 			func(can extension.Capabilities) bool { return can.Publish }})
 	}
 	if skeplabel.WantsReadSocket(spec.GetTask()) && !skeplabel.WantsReadSocket(old.GetTask()) {
-		all = append(all, Requirement{"skep.socket=read", "could give tasks the full socket",
+		all = append(all, Requirement{"the label skep.socket=read", "could give tasks the full socket",
 			func(can extension.Capabilities) bool { return can.ReadSocket }})
 	}
 	if skeplabel.FailsOver(is) && !skeplabel.FailsOver(was) {
-		all = append(all, Requirement{"skep.failover=auto", "would prevent an automatic failover",
+		all = append(all, Requirement{"the label skep.failover=auto", "would prevent an automatic failover",
 			func(can extension.Capabilities) bool { return can.Leases }})
+	}
+	if tmpfs.HasOwner(spec.GetTask()) && !tmpfs.HasOwner(old.GetTask()) {
+		all = append(all, Requirement{"a tmpfs with uid or gid", "could start tasks without that owner",
+			func(can extension.Capabilities) bool { return can.TmpfsOwner }})
 	}
 	return all
 }
@@ -42,8 +47,8 @@ func ManagersMeet(nodes iter.Seq[*swarmv1.Node], required []Requirement) error {
 		for n := range nodes {
 			manages := n.GetRole() == swarmv1.NodeRole_MANAGER || n.GetSpec().GetDesiredRole() == swarmv1.NodeRole_MANAGER
 			if manages && !r.isMet(extension.CapabilitiesOf(n.GetDescription())) {
-				return status.Errorf(codes.FailedPrecondition, "node %s does not support the label %s, and as a manager %s: "+
-					"upgrade skep there, or make it a worker", cmp.Or(n.GetDescription().GetHostname(), n.GetId()), r.label, r.harm)
+				return status.Errorf(codes.FailedPrecondition, "node %s does not support %s, and as a manager %s: "+
+					"upgrade skep there, or make it a worker", cmp.Or(n.GetDescription().GetHostname(), n.GetId()), r.feature, r.harm)
 			}
 		}
 	}

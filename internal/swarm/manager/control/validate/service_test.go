@@ -192,6 +192,11 @@ func TestService_container(t *testing.T) {
 		{name: "a mount has a target", err: mounts(&swarmv1.Mount{}), want: "ContainerSpec: mount target must be provided"},
 		{name: "a bind mount has a source", err: mounts(&swarmv1.Mount{Target: "/x"}), want: "ContainerSpec: bind mount at /x: source must be provided"},
 		{name: "a tmpfs has none", err: mounts(&swarmv1.Mount{Type: tmpfs, Source: "a", Target: "/x"}), want: "ContainerSpec: tmpfs mount at /x: it cannot have a source"},
+		{
+			name: "the owner of a tmpfs is a number",
+			err:  mounts(&swarmv1.Mount{Type: tmpfs, Target: "/x", TmpfsOptions: &swarmv1.Mount_TmpfsOptions{Options: `[["uid","app"]]`}}),
+			want: `ContainerSpec: tmpfs mount at /x: the tmpfs option "uid=app" is invalid: use a number without leading zeros, such as uid=1000`,
+		},
 		{name: "0 is the default", err: health(&swarmv1.HealthConfig{Interval: durationpb.New(0), Timeout: durationpb.New(time.Millisecond)})},
 		{name: "an interval has a length", err: health(&swarmv1.HealthConfig{Interval: durationpb.New(1)}), want: "ContainerSpec: Interval in HealthConfig cannot be less than 1ms"},
 		{name: "a timeout has a length", err: health(&swarmv1.HealthConfig{Timeout: durationpb.New(-1)}), want: "ContainerSpec: Timeout in HealthConfig cannot be less than 1ms"},

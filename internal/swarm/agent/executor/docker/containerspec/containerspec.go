@@ -98,7 +98,8 @@ func StopTimeout(t *swarmv1.Task) *int {
 // node has resolved. It has only the first endpoint, because engines before API 1.44 accept no more.
 func (s *Spec) Request(image, notice string, mounts []mount.Mount, endpoints []Endpoint) client.ContainerCreateOptions {
 	config, host := s.Config, s.Host
-	config.Image, host.Mounts = image, mounts
+	config.Image = image
+	host.Mounts, host.Tmpfs = splitTmpfs(mounts)
 	config.Labels = maps.Clone(config.Labels)
 	delete(config.Labels, skeplabel.ImageNotice)
 	if notice != "" {

@@ -1,9 +1,7 @@
 package containerspec
 
 import (
-	"encoding/json"
 	"fmt"
-	"io/fs"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -64,17 +62,4 @@ func volumeOptions(o *swarmv1.Mount_VolumeOptions) *mount.VolumeOptions {
 		options.DriverConfig = &mount.Driver{Name: driver.GetName(), Options: driver.GetOptions()}
 	}
 	return options
-}
-
-func tmpfsOptions(o *swarmv1.Mount_TmpfsOptions) (*mount.TmpfsOptions, error) {
-	if o == nil {
-		return nil, nil
-	}
-	options := &mount.TmpfsOptions{SizeBytes: o.GetSizeBytes(), Mode: fs.FileMode(o.GetMode())}
-	if o.GetOptions() != "" {
-		if err := json.Unmarshal([]byte(o.GetOptions()), &options.Options); err != nil {
-			return nil, fmt.Errorf("tmpfs options %q are not a list of lists", o.GetOptions())
-		}
-	}
-	return options, nil
 }
