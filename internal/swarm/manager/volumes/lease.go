@@ -46,15 +46,36 @@ func WantedLeases(v *store.View) (wanted []*localvolume.Lease, obstacles map[str
 		if !slices.ContainsFunc(writers, failsOver) {
 			continue
 		}
-		err := checkLease(v, l, writers)
-		if err == nil {
+		isWanted, obstacle := decideLease(v, l, writers)
+		if isWanted {
 			wanted = append(wanted, l)
 		}
 		for _, name := range l.Volumes {
-			obstacles[name] = err
+			obstacles[name] = obstacle
 		}
 	}
 	return wanted, obstacles
+}
+
+// decideLease reports whether a lease should exist, and what prevents an automatic failover of its data.
+//
+// CheckLeaseRenewal protects only a home that is alive. So it does not end a lease that the home has confirmed: the home
+// may be dead, and a user may have demoted or removed it for that reason. The failover controller ends such a lease once
+// the home has answered.
+func decideLease(v *store.View, l *localvolume.Lease, writers []*swarmv1.Service) (isWanted bool, obstacle error) {
+	if err := checkLease(v, l, writers); err != nil {
+		return false, err
+	}
+	obstacle = CheckLeaseRenewal(v, l)
+	stored := LeaseOf(v, l.Volumes[0])
+	switch {
+	case stored == nil, !stored.HasSameTerms(l), stored.State == localvolume.Offered:
+		return obstacle == nil, obstacle
+	case stored.IsRevoked():
+		return true, nil
+	default:
+		return true, obstacle
+	}
 }
 
 // FailoverObstacles has an entry for each volume with a standby that asks for an automatic failover. The entry says why
@@ -95,7 +116,7 @@ func leaseFor(v *store.View, users map[string][]*User, s *localvolume.Standby) (
 	return l, writers
 }
 
-// checkLease returns an error if a lease would not make a failover safe, or would do more harm than good.
+// checkLease returns an error if a lease would not make a failover safe.
 func checkLease(v *store.View, l *localvolume.Lease, writers []*swarmv1.Service) error {
 	for _, s := range writers {
 		if standbyInterval(s) > 0 && !failsOver(s) {
@@ -107,23 +128,45 @@ func checkLease(v *store.View, l *localvolume.Lease, writers []*swarmv1.Service)
 			return unmet("service %s cannot be fenced: %s", t.GetServiceAnnotations().GetName(), why)
 		}
 	}
+	return checkLeaseReleases(v, l.Home.ID, l.Witness.ID)
+}
+
+// CheckLeaseRenewal returns an error if a single fault could end all renewals of a lease, and so stop its home for
+// nothing, or could prevent the failover.
+func CheckLeaseRenewal(v *store.View, l *localvolume.Lease) error {
 	for _, n := range []localvolume.Node{l.Home, l.Witness} {
 		if IsNeededForMajority(v, n.ID) {
 			return unmet("the managers have no majority without %s; make three nodes managers with docker node promote", n)
 		}
 	}
-	return CheckLeaseSupport(v, l.Home.ID, l.Witness.ID)
+	return checkLeaseNetworks(v, l.Home.ID, l.Witness.ID)
 }
 
 // CheckLeaseSupport returns an error if a manager, or one of some nodes, cannot take part in a lease.
 func CheckLeaseSupport(v *store.View, nodeIDs ...string) error {
+	if err := checkLeaseReleases(v, nodeIDs...); err != nil {
+		return err
+	}
+	return checkLeaseNetworks(v, nodeIDs...)
+}
+
+// checkLeaseReleases returns an error if a manager, or one of some nodes, runs a release that ignores leases.
+func checkLeaseReleases(v *store.View, nodeIDs ...string) error {
 	for n := range v.Nodes.All() {
-		can, isNamed := extension.CapabilitiesOf(n.GetDescription()), slices.Contains(nodeIDs, n.GetId())
+		isNamed := slices.Contains(nodeIDs, n.GetId())
 		isManager := n.GetRole() == swarmv1.NodeRole_MANAGER && n.GetDescription() != nil
-		switch {
-		case (isNamed || isManager) && !can.Leases:
+		if (isNamed || isManager) && !extension.CapabilitiesOf(n.GetDescription()).Leases {
 			return unmet("skep on %s is too old for an automatic failover; upgrade it first", localvolume.NodeOf(n))
-		case isNamed && !can.Networks:
+		}
+	}
+	return nil
+}
+
+// checkLeaseNetworks returns an error if one of some nodes lacks the overlay networks through which a witness vouches.
+func checkLeaseNetworks(v *store.View, nodeIDs ...string) error {
+	for _, id := range nodeIDs {
+		n := v.Nodes.Get(id)
+		if n != nil && !extension.CapabilitiesOf(n.GetDescription()).Networks {
 			return unmet("node %s has no overlay networks; its log says why", localvolume.NodeOf(n))
 		}
 	}

@@ -1,6 +1,9 @@
 package localvolume
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // The kinds of the resources that hold a Lease and a Failover, as JSON. The JSON names and values must not change.
 const (
@@ -29,6 +32,15 @@ type Lease struct {
 	// IsManual is set once a user has begun the failover, so that the leader does not try the same.
 	IsManual bool `json:"isManual,omitempty"`
 }
+
+// HasSameTerms reports whether two leases have the same home, standby and data.
+func (l *Lease) HasSameTerms(other *Lease) bool {
+	hasSameNodes := l.Home.ID == other.Home.ID && l.Witness.ID == other.Witness.ID
+	return hasSameNodes && l.Standby == other.Standby && slices.Equal(l.Volumes, other.Volumes)
+}
+
+// IsRevoked reports whether the managers have stopped renewing the lease. It may have expired since.
+func (l *Lease) IsRevoked() bool { return l.State == Revoked || l.State == Expired }
 
 // LeaseState is how far a lease has come. A lease is held again if its home returns in time.
 type LeaseState string

@@ -46,6 +46,13 @@ type Controller struct {
 type stage struct {
 	leaseID string
 	state   localvolume.LeaseState
+	// isEnding is set for a held lease that must end if its home is alive.
+	isEnding bool
+}
+
+func stageOf(v *store.View, l *localvolume.Lease) stage {
+	isEnding := l.State == localvolume.Held && volumes.CheckLeaseRenewal(v, l) != nil
+	return stage{leaseID: l.ID, state: l.State, isEnding: isEnding}
 }
 
 // Run works until ctx is done, and then returns nil. It returns an error if a write to the store fails.
@@ -67,18 +74,19 @@ func (c Controller) Run(ctx context.Context) error {
 				return err
 			}
 		}
-		leases := volumes.Leases(c.Store.View())
+		view := c.Store.View()
+		leases := volumes.Leases(view)
 		for at, stop := range running {
-			if !slices.ContainsFunc(leases, func(l *localvolume.Lease) bool { return at == stage{l.ID, l.State} }) {
+			if !slices.ContainsFunc(leases, func(l *localvolume.Lease) bool { return at == stageOf(view, l) }) {
 				stop()
 				delete(running, at)
 			}
 		}
 		for _, l := range leases {
-			if at := (stage{l.ID, l.State}); running[at] == nil {
+			if at := stageOf(view, l); running[at] == nil {
 				working, stop := context.WithCancel(ctx)
 				running[at] = stop
-				goroutines.Go(func() { c.advance(working, l) })
+				goroutines.Go(func() { c.advance(working, at, l) })
 			}
 		}
 	}
@@ -90,21 +98,19 @@ func plan(v *store.View) (changed, ended []*localvolume.Lease) {
 	wanted, _ := volumes.WantedLeases(v)
 	ended = volumes.Leases(v)
 	for _, next := range wanted {
-		i := slices.IndexFunc(ended, func(l *localvolume.Lease) bool {
-			hasSameNodes := l.Home.ID == next.Home.ID && l.Witness.ID == next.Witness.ID
-			return hasSameNodes && l.Standby == next.Standby && slices.Equal(l.Volumes, next.Volumes)
-		})
+		i := slices.IndexFunc(ended, next.HasSameTerms)
 		if i < 0 {
 			next.State, changed = localvolume.Offered, append(changed, next)
 			continue
 		}
-		state, home := ended[i].State, v.Nodes.Get(next.Home.ID)
-		next.ID = ended[i].ID
+		stored := ended[i]
+		home := v.Nodes.Get(next.Home.ID)
+		next.ID = stored.ID
 		ended = slices.Delete(ended, i, i+1)
-		switch isRevoked := state == localvolume.Revoked || state == localvolume.Expired; {
-		case state == localvolume.Held && tasks.NodeDown(home):
+		switch {
+		case stored.State == localvolume.Held && tasks.NodeDown(home):
 			next.State, changed = localvolume.Revoked, append(changed, next)
-		case isRevoked && home.GetStatus().GetState() == swarmv1.NodeStatus_READY:
+		case stored.IsRevoked() && home.GetStatus().GetState() == swarmv1.NodeStatus_READY:
 			next.State, changed = localvolume.Held, append(changed, next)
 		}
 	}
@@ -123,12 +129,15 @@ func applyPlan(tx *store.Tx) (err error) {
 	return err
 }
 
-// advance does what the state of a lease asks for, until that has succeeded or ctx is done.
-func (c Controller) advance(ctx context.Context, l *localvolume.Lease) {
+// advance does what the stage of a lease asks for, until that has succeeded or ctx is done.
+func (c Controller) advance(ctx context.Context, at stage, l *localvolume.Lease) {
 	step := map[localvolume.LeaseState]func(context.Context, *localvolume.Lease) error{
 		localvolume.Offered: c.confirm, localvolume.Held: c.notifyWitness,
 		localvolume.Revoked: c.expire, localvolume.Expired: c.failOver,
-	}[l.State]
+	}[at.state]
+	if at.isEnding {
+		step = c.end
+	}
 	for rest := (backoff.Backoff{Min: planInterval, Max: maxRest}); step != nil && ctx.Err() == nil; {
 		err := step(ctx, l)
 		if err == nil {
@@ -152,7 +161,25 @@ func (c Controller) confirm(ctx context.Context, l *localvolume.Lease) error {
 // majority would stop the home.
 func (c Controller) notifyWitness(ctx context.Context, l *localvolume.Lease) error {
 	_ = c.Engines.ReadLeases(ctx, l.Witness.ID) // it also asks by itself, some seconds later
-	return nil
+	if l.Error == "" {
+		return nil
+	}
+	return c.change(ctx, l, func(stored *localvolume.Lease) { stored.Error = "" }) // left by an attempt to end the lease
+}
+
+// end removes a held lease that fails volumes.CheckLeaseRenewal, once its home has shown that it is alive. The state of
+// the node does not show that: a dead node counts as ready for some seconds, and for longer after an election.
+func (c Controller) end(ctx context.Context, l *localvolume.Lease) error {
+	if err := c.Engines.ReadLeases(ctx, l.Home.ID); err != nil {
+		return err
+	}
+	return c.Store.Update(ctx, func(tx *store.Tx) error {
+		stored, err := reread(ctx, tx.View, l)
+		if err != nil {
+			return err
+		}
+		return volumes.DeleteJSON(tx, localvolume.LeaseKind, stored.ID)
+	})
 }
 
 // expire waits until the home of a revoked lease has certainly stopped serving.

@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // leasedDatabase starts a database on n1 that would fail over to n2.
@@ -178,5 +179,100 @@ func TestAutomaticFailover_isReadyAgainJustAfterARestore(t *testing.T) {
 		s.setUp("n1", false)
 		s.wantHome(2*time.Minute, "n2")
 		s.wantContent("n2", "data", "restored")
+	})
+}
+
+func (s *swarm) setRole(role swarmv1.NodeRole, nodes ...string) {
+	for _, id := range nodes {
+		s.changeNode(id, func(n *swarmv1.Node) {
+			n.Role = role
+			n.Spec = &swarmv1.NodeSpec{DesiredRole: role}
+		})
+	}
+}
+
+func TestAutomaticFailover_goesOnWhenAUserGivesTheDeadHomeUp(t *testing.T) {
+	steps := map[string]func(*swarm){
+		"down":     func(s *swarm) { s.setUp("n1", false) },
+		"demote":   func(s *swarm) { s.setRole(swarmv1.NodeRole_WORKER, "n1") },
+		"remove":   func(s *swarm) { s.removeNode("n1") },
+		"elect":    func(s *swarm) { s.resign(); s.lead() },
+		"join":     func(s *swarm) { s.join("new", "n4"); s.setRole(swarmv1.NodeRole_MANAGER, "new") },
+		"namesake": func(s *swarm) { s.join("new", "n1"); s.setRole(swarmv1.NodeRole_MANAGER, "new") },
+	}
+	for _, story := range []string{
+		"down demote",
+		"down demote remove",
+		"demote down remove",
+		"demote remove",
+		"demote elect down elect remove elect",
+		"down demote remove join",
+		"down demote remove namesake",
+		"demote namesake down remove",
+	} {
+		t.Run(story, func(t *testing.T) {
+			inSwarm(t, func(s *swarm) {
+				s.setRole(swarmv1.NodeRole_MANAGER, "n1", "n2", "n3")
+				s.leasedDatabase()
+				s.engines.change("n1", func(d *disk) { d.silent = true })
+				var revoked time.Time
+				for step := range strings.FieldsSeq(story) {
+					steps[step](s)
+					if revoked.IsZero() && tasks.NodeDown(s.store.View().Nodes.Get("n1")) {
+						revoked = time.Now()
+					}
+					s.pass(2 * time.Second)
+				}
+				s.wantWaiting("db", "skep continues on n2 by itself")
+				// The home may only be cut off, so a user's failover must wait for the lease, too.
+				if err := s.failOver(); err == nil {
+					s.Fatal("a user's failover has not waited for the lease")
+				}
+				s.wantHome(localvolume.LeaseTime-time.Since(revoked), "n1")
+				s.wantHome(15*time.Second, "n2")
+				s.wantRunning("db", "n2")
+			})
+		})
+	}
+}
+
+func TestLease_endsWhenADemotedHomeReturns(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.setRole(swarmv1.NodeRole_MANAGER, "n1", "n2", "n3")
+		s.leasedDatabase()
+		s.setUp("n1", false)
+		s.setRole(swarmv1.NodeRole_WORKER, "n1")
+		s.pass(10 * time.Second)
+		s.setUp("n1", true)
+		s.wantRunning("db", "n1")
+		if l := volumes.LeaseOf(s.store.View(), "data"); l != nil {
+			s.Errorf("with two managers, the death of n2 would stop the home of %+v", l)
+		}
+	})
+}
+
+func TestLease_isReadyAgainIfAThirdManagerJoinsBeforeTheHomeHasAnswered(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.setRole(swarmv1.NodeRole_MANAGER, "n1", "n2", "n3")
+		s.leasedDatabase()
+		s.engines.change("n1", func(d *disk) { d.silent = true })
+		s.setRole(swarmv1.NodeRole_WORKER, "n3")
+		s.pass(2 * time.Second)
+		s.setRole(swarmv1.NodeRole_MANAGER, "n3")
+		s.pass(2 * time.Second)
+		if err := volumes.FailoverObstacles(s.store.View())["data"]; err != nil {
+			s.Errorf("the obstacle is %v", err)
+		}
+	})
+}
+
+func TestAutomaticFailover_ofARemovedHomeEndsWithTheLabel(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.leasedDatabase()
+		s.setUp("n1", false)
+		s.removeNode("n1")
+		s.pass(10 * time.Second)
+		s.deploy("db", mounting("data"), withStandby())
+		s.wantHome(2*time.Minute, "n1")
 	})
 }
