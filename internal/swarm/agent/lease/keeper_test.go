@@ -3,6 +3,7 @@ package lease_test
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -142,4 +143,24 @@ func TestStart_afterABootNeedsTheManagers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The file is from release 0.4.0, commit e67d1ba1. After an upgrade without a leader, it is all that the node knows.
+func TestNew_readsVersion1(t *testing.T) {
+	stored, err := os.ReadFile("testdata/leases-v1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	onMachine(t, func(t *testing.T, m *machine) {
+		if err := os.WriteFile(m.file, stored, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		m.restart()
+		if !m.Vouches("home", "valid") || m.Vouches("home", "revoked") {
+			t.Error("it is wrong about the leases of which it is the witness")
+		}
+		m.isVouched = true
+		m.read(t, nil)
+		m.wantFence(t, time.Now().Add(localvolume.LeaseTime))
+	})
 }
