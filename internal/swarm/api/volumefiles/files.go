@@ -72,7 +72,8 @@ func (s Router) settledRecord(ctx context.Context, name string) (*store.View, *l
 	case r.State == localvolume.Missing, r.State == localvolume.Ambiguous, r.State == localvolume.Shared:
 		err = refuse(name, "its data is %s; see skep volume ls and skep doctor", r.State)
 	case r.Unverified:
-		err = refuse(name, "it is unverified until all nodes have answered; wait, or run skep volume use %s NODE", name)
+		err = refuse(name, "it is unverified until all nodes have answered; wait, or choose a copy and lose the writes "+
+			"that only others have: skep volume use %s NODE", name)
 	}
 	return view, r, err
 }
@@ -100,10 +101,10 @@ func (s Router) destination(ctx context.Context, name, wanted string) (to volume
 	case f.Error != "":
 		err = refuse(name, "%s", f.Error)
 	case r.Created && !r.Matches(localvolume.Facts{Exists: f.Exists, Token: f.Token}):
-		err = refuse(name, "it has vanished from %s; restore it, or run skep volume give-up %s", f.Node, name)
+		err = refuse(name, "it has vanished from %s; restore it, or start empty and lose all its data: skep volume give-up %s", f.Node, name)
 	case home == "" && hasData(f):
 		err = refuse(name, "%s has an older copy; return to it with skep volume use %s %[1]s, "+
-			"or remove it with docker volume rm %[1]s/%[2]s", f.Node, name)
+			"or delete all its data with docker volume rm %[1]s/%[2]s", f.Node, name)
 	}
 	return f.Node, !r.Created && !hasData(f), err
 }
@@ -120,7 +121,8 @@ func (s Router) onlyCopy(ctx context.Context, view *store.View, name string) (st
 		case f.Error != "":
 			return "", refuse(name, "%s may have its data, but %s", f.Node, f.Error)
 		case hasData(f) && only.ID != "":
-			return "", refuse(name, "it has data on %s and %s; choose with skep volume use %s NODE", only, f.Node, name)
+			return "", refuse(name, "it has data on %s and %s; choose a copy, and lose the writes that only the other has: "+
+				"skep volume use %s NODE", only, f.Node, name)
 		case hasData(f):
 			only = f.Node
 		}

@@ -159,7 +159,7 @@ func restrictionReason(r *localvolume.Record, where, node string) extension.Wait
 			"skep volume use %[1]s %[3]s"
 	case r.State == localvolume.GivenUp:
 		format = "%s, which was given up, and %s has an older copy; use one: skep volume use %[1]s %[3]s, " +
-			"or remove one: docker volume rm %[3]s/%[1]s"
+			"or delete one with all its data: docker volume rm %[3]s/%[1]s"
 	}
 	return extension.VolumeWait(r.Name, "", fmt.Sprintf(format, r.Name, where, node))
 }
@@ -229,7 +229,7 @@ func waysOut(view *store.View, g *group) volumestatus.Ways {
 	isStuck := isReady && site.Apart == nil && !extension.CapabilitiesOf(home.GetDescription()).MovesVolumes
 	if isStuck || site.Record.SeparateCopy(service) != nil {
 		command := "docker service update --label-add " + volumes.LeaveLabel + " " + service
-		return volumestatus.Ways{{Kind: volumestatus.GiveUp, Text: "start without the data", Command: command}}
+		return volumestatus.Ways{{Kind: volumestatus.GiveUp, Text: "start elsewhere, and lose all of this data", Command: command}}
 	}
 	var records []*localvolume.Record
 	for _, name := range site.Volumes {

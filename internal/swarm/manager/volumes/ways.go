@@ -24,25 +24,25 @@ func WaysOut(v *store.View, suits func(*swarmv1.Node) bool, records ...*localvol
 	r, a := records[0], newAdvice(v, records)
 	switch home := v.Nodes.Get(Successor(v, r.Node.ID)); {
 	case r.State == localvolume.Placed && HasRejoined(v, r.Node) && tasks.NodeDown(home):
-		a.offer(volumestatus.UseCopy, "use the data on the new node, if you have put it there", r.Name+" "+r.Node.String())
+		a.offerUse(r, "use the data on the new node, if you have put it there, and lose the writes that it lacks", r.Node.String())
 	case r.State == localvolume.Placed && home == nil:
 		a.offer(volumestatus.Repair, "let the machine join again")
 	case r.State == localvolume.Placed && tasks.NodeDown(home):
 		a.offer(volumestatus.Repair, "bring the node back")
 	case len(r.Silent) > 0:
 		a.offer(volumestatus.Repair, "mend that engine")
-		a.offer(volumestatus.UseCopy, "choose a copy", r.Name+" NODE")
+		a.offerUse(r, "choose a copy, and lose the writes that only other copies have", "NODE")
 	case r.State == localvolume.Missing:
 		a.offer(volumestatus.Repair, "mount its disk")
 		if localvolume.IsDirectory(r.Name) && r.Stack != "" {
 			a.offer(volumestatus.Repair, "deploy the stack from its new folder, if you have moved that")
 		}
-		a.offer(volumestatus.UseCopy, "name the node that has the current data", r.Name+" NODE")
+		a.offerUse(r, "name the node that has the current data, and lose the writes that its copy lacks", "NODE")
 	case r.State == localvolume.Placed:
 		a.offerMove(Users(v), suits)
 		return a.ways
 	default:
-		a.offer(volumestatus.UseCopy, "choose the current copy", r.Name+" NODE")
+		a.offerUse(r, "choose the current copy, and lose the writes that only other copies have", "NODE")
 		return a.ways
 	}
 	a.addLostWith(r)
@@ -58,7 +58,7 @@ func WaysOut(v *store.View, suits func(*swarmv1.Node) bool, records ...*localvol
 	if obstacle == nil {
 		a.offerOlderCopy()
 		a.offerImport()
-		a.offer(volumestatus.GiveUp, "start without the data", strings.Join(NamesOf(a.records), " "))
+		a.offer(volumestatus.GiveUp, "start empty, and lose all of this data"+a.mismatch(), strings.Join(NamesOf(a.records), " "))
 	} else if r.State == localvolume.Missing { // the tasks of a node that is down end without a user
 		a.offer(volumestatus.Repair, fmt.Sprintf("prepare to restore it or to start without it (%v)", obstacle))
 	}
@@ -114,10 +114,39 @@ func (a *advice) arguments(names []string, suffix string) (all []string) {
 	return all
 }
 
+// offerUse offers skep volume use for r, and for the other data that has the same problem. With a part of it, the stack
+// would still wait.
+func (a *advice) offerUse(r *localvolume.Record, text, node string) {
+	names := []string{r.Name}
+	for _, other := range slices.Concat(a.records, a.ofStack) {
+		if hasSameProblem(r, other) {
+			names = appendNew(names, other.Name)
+		}
+	}
+	slices.Sort(names)
+	var arguments []string
+	for _, name := range names {
+		arguments = append(arguments, name+" "+node)
+	}
+	a.offer(volumestatus.UseCopy, text, arguments...)
+}
+
+func hasSameProblem(a, b *localvolume.Record) bool {
+	return a.Node.ID == b.Node.ID && a.State == b.State && len(a.Silent) == len(b.Silent)
+}
+
+// mismatch returns a warning if a way that resets a.records leaves other data of the stack as it is, or else "".
+func (a *advice) mismatch() string {
+	if len(recordsExcept(a.ofStack, NamesOf(a.records))) == 0 {
+		return ""
+	}
+	return " (the stack's other data stays, and may not match)"
+}
+
 // addLostWith adds the data that the stack has lost together with r. So all its tasks and volumes get the same advice.
 func (a *advice) addLostWith(r *localvolume.Record) {
 	for _, other := range recordsExcept(a.ofStack, NamesOf(a.records)) {
-		if other.Node.ID == r.Node.ID && other.State == r.State && len(other.Silent) == len(r.Silent) {
+		if hasSameProblem(r, other) {
 			a.records = append(a.records, other)
 		}
 	}
@@ -130,8 +159,11 @@ func (a *advice) offerAutomatic(r *localvolume.Record) bool {
 	_, obstacles := WantedLeases(a.view)
 	l, err := LeaseOf(a.view, r.Name), obstacles[r.Name]
 	if l != nil && tasks.NodeDown(a.view.Nodes.Get(l.Home.ID)) {
-		if _, err = CheckAutomatic(a.view, l); err == nil && l.Error == "" {
-			a.offer(volumestatus.Repair, fmt.Sprintf("wait: skep continues on %s by itself within about a minute", l.Witness))
+		var s *localvolume.Standby
+		s, err = CheckAutomatic(a.view, l)
+		if err == nil && l.Error == "" {
+			const format = "wait: skep continues on %s by itself within about a minute, and loses the writes after %s"
+			a.offer(volumestatus.Repair, fmt.Sprintf(format, l.Witness, DescribeStandby(a.view, s).TimeText()))
 			return true
 		}
 		err = cmp.Or(err, unmet("%s", l.Error))
@@ -197,6 +229,7 @@ func (a *advice) offerSnapshot() {
 	if len(lacking) > 0 {
 		text += " (which lacks " + words.List(lacking) + ")"
 	}
+	text += ", and lose later writes"
 	a.ways = append(a.ways, volumestatus.Way{Kind: volumestatus.Restore, Text: text, Command: "skep snapshot restore " + stack})
 }
 
@@ -216,7 +249,8 @@ func (a *advice) offerOlderCopy() {
 			}
 		}
 		if len(arguments) == len(a.records) && !tasks.NodeDown(a.view.Nodes.Get(c.Node.ID)) {
-			a.offer(volumestatus.UseCopy, "go back to the older copy on "+c.Node.String()+", and lose later writes", arguments...)
+			text := "go back to the older copy on " + c.Node.String() + ", and lose later writes" + a.mismatch()
+			a.offer(volumestatus.UseCopy, text, arguments...)
 			return
 		}
 	}
@@ -228,7 +262,7 @@ func (a *advice) offerImport() {
 	if ImportTarget(a.view, a.records...) == "" {
 		flags += " --node NODE"
 	}
-	a.offer(volumestatus.Import, "go back to a backup", a.arguments(NamesOf(a.records), flags)...)
+	a.offer(volumestatus.Import, "go back to a backup, and lose later writes"+a.mismatch(), a.arguments(NamesOf(a.records), flags)...)
 }
 
 // NamesOf returns the names of some records.

@@ -2,12 +2,14 @@ package volumecontroller_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // wantWaysOut checks the commands that are offered for the volume data, and that the task of db shows the same ways.
@@ -104,5 +106,66 @@ func TestHomesOf_namesOnlyAMoveThatWouldWork(t *testing.T) {
 		s.wantWaysOut("import data -i FILE && skep volume import wal -i FILE", "give-up data wal")
 		s.member("web", mounting("files"), labeled(skeplabel.Data, skeplabel.DataSpread))
 		want("", "n2")
+	})
+}
+
+// wantLossesNamed checks that each command in the ways out for the volume data says what it loses.
+func (s *swarm) wantLossesNamed() volumestatus.Ways {
+	s.Helper()
+	s.pass(settleTime)
+	ways := volumes.WaysOut(s.store.View(), nil, s.record("data"))
+	for _, way := range ways {
+		if way.Command != "" && !strings.Contains(way.Text, ", and lose ") {
+			s.Errorf("%q does not say what %s loses", way.Text, way.Command)
+		}
+	}
+	return ways
+}
+
+func TestWaysOut_sayWhatTheyLose(t *testing.T) {
+	for name, cause := range map[string]func(*swarm){
+		"the home is down":      func(s *swarm) { s.setUp("n1", false) },
+		"the data has vanished": func(s *swarm) { s.engines.change("n1", func(d *disk) { d.remove("data") }) },
+		"a namesake has joined": func(s *swarm) { s.setUp("n1", false); s.join("new", "n1") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSwarm(t, func(s *swarm) {
+				s.database("n1", withStandby())
+				s.wantStandbys(time.Minute, "n2 rows")
+				cause(s)
+				s.resign() // a new leader asks the nodes again
+				s.lead()
+				if ways := s.wantLossesNamed(); len(ways) < 2 {
+					s.Errorf("the ways are %q", ways)
+				}
+			})
+		})
+	}
+	inSwarm(t, func(s *swarm) {
+		s.fill("n1", "data", "rows")
+		s.fill("n2", "data", "other rows")
+		s.deploy("db", mounting("data"))
+		if ways := s.wantLossesNamed(); !ways.Has(volumestatus.UseCopy) {
+			s.Errorf("the ways are %q", ways)
+		}
+	})
+	inSwarm(t, func(s *swarm) {
+		s.leasedDatabase()
+		s.setUp("n1", false)
+		s.wantWaiting("db", "by itself within about a minute, and loses the writes after 2000-01-01")
+	})
+}
+
+func TestWaysOut_fitTheWholeStack(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		shop := labeled(swarmv1.LabelStack, "shop")
+		s.database("n2", mounting("wal"), shop)
+		s.fill("n3", "files", "pictures")
+		s.deploy("web", mounting("files"), shop)
+		s.wantRunning("web", "n3")
+		s.setUp("n2", false)
+		s.join("new", "n2")
+		s.wantWaiting("db", "skep volume use data n2 && skep volume use wal n2;",
+			"lose all of this data (the stack's other data stays, and may not match): skep volume give-up data wal")
 	})
 }
