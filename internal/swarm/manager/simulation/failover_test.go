@@ -14,6 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
@@ -88,7 +90,31 @@ func TestFailover_outlastsALostMajorityJustAfterTheHomeHasReturned(t *testing.T)
 	}
 }
 
-func simulateFailovers(t *testing.T, seed uint64, runEpisode func(*failoverSwarm)) (result outcome) {
+func TestFailover_goesOnWhenAUserGivesTheHomeUp(t *testing.T) {
+	for seed := range uint64(12) {
+		result := simulateSite(t, seed, func(w *failoverSwarm) {
+			if w.settle() {
+				w.giveHomeUp()
+			}
+		})
+		if len(result.breaches) > 0 {
+			t.Fatalf("seed %d: %s\n%s", seed, result.breaches[0], result.transcript)
+		}
+	}
+}
+
+func simulateFailovers(t *testing.T, seed uint64, runEpisode func(*failoverSwarm)) outcome {
+	return simulateSite(t, seed, func(w *failoverSwarm) {
+		for episode := 0; w.settle() && episode < 2; episode++ {
+			time.Sleep(w.upTo(10 * time.Second))
+			runEpisode(w)
+		}
+		w.await(w.site.untold)
+	})
+}
+
+// simulateSite deploys the site, and calls live while clients write to it.
+func simulateSite(t *testing.T, seed uint64, live func(*failoverSwarm)) (result outcome) {
 	defer repeatable.Start(t, seed)()
 	synctest.Test(t, func(t *testing.T) {
 		w := newFailoverSwarm(seed, t.TempDir)
@@ -99,11 +125,7 @@ func simulateFailovers(t *testing.T, seed uint64, runEpisode func(*failoverSwarm
 		for range pick(w.simulatedSwarm, 1, 1, 2) {
 			w.addService()
 		}
-		for episode := 0; w.settle() && episode < 2; episode++ {
-			time.Sleep(w.upTo(10 * time.Second))
-			runEpisode(w)
-		}
-		w.await(w.site.untold)
+		live(w)
 		cancel()
 		clients.Wait()
 		w.stop()
@@ -254,6 +276,30 @@ func (w *failoverSwarm) singleLoss() {
 		w.awaitServiceOn(target, maxOutage-time.Since(lost))
 	})
 	w.expect("the return of a former home", 0, false, func() { w.settle() })
+}
+
+// giveHomeUp demotes and removes a lost home at any moment of its failover. The home may be alive, and may still reach the
+// witness. This episode ends a life, because the home never returns.
+func (w *failoverSwarm) giveHomeUp() {
+	pause := func() {
+		time.Sleep(pick(w.simulatedSwarm, 0, w.upTo(5*time.Second), w.upTo(30*time.Second)))
+		w.oneOf(w.elect, func() {})
+	}
+	pick(w.simulatedSwarm, w.cutPower, w.cutAll, w.isolate, w.kill)(w.home)
+	pause()
+	// The simulated managers are no nodes. After the demotion of a real one, the witness is needed for the majority.
+	w.requestUntilDone("make "+w.witness.id+" one of too few managers", func(ctx context.Context, m *manager) error {
+		return m.store.Update(ctx, func(tx *store.Tx) error {
+			n := proto.CloneOf(tx.Nodes.Get(w.witness.id))
+			n.Role = swarmv1.NodeRole_MANAGER
+			n.Spec.DesiredRole = swarmv1.NodeRole_MANAGER
+			return tx.Update(n)
+		})
+	})
+	pause()
+	w.removeNode(w.home)
+	pause()
+	w.awaitServiceOn(w.witness, maxOutage)
 }
 
 // plannedStop drains the home, or shuts it down. checkMove notices a lost write.

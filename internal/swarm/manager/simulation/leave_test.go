@@ -23,6 +23,13 @@ func (w *simulatedSwarm) replaceNode() { w.replace(1 + w.rng.IntN(len(w.nodes)-1
 // replace removes the node with an index, which may be up, and adds a new one.
 func (w *simulatedSwarm) replace(i int) {
 	old, id := w.nodes[i], fmt.Sprintf("n%d", len(w.nodes)+len(w.removed)+1)
+	w.removeNode(old)
+	w.removed = append(w.removed, old)
+	w.nodes[i] = w.join(id, id, old.dir != "")
+}
+
+// removeNode does what docker node rm --force does.
+func (w *simulatedSwarm) removeNode(old *node) {
 	old.removed.Store(true)
 	w.requestUntilDone("remove "+old.id, func(ctx context.Context, m *manager) error {
 		if w.log.committedStore.View().Nodes.Get(old.id) == nil {
@@ -31,8 +38,6 @@ func (w *simulatedSwarm) replace(i int) {
 		_, err := m.control.RemoveNode(ctx, &swarmv1.RemoveNodeRequest{NodeId: old.id, Force: true})
 		return err
 	})
-	w.removed = append(w.removed, old)
-	w.nodes[i] = w.join(id, id, old.dir != "")
 }
 
 // join adds a node to the swarm, and starts its agent.
