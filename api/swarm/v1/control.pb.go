@@ -2142,8 +2142,10 @@ type UpdateSecretRequest struct {
 	Spec          *SecretSpec            `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	// Only skep has this field. It has IDs of services; see UpdateServiceRequest.drop_previous_spec.
 	DropPreviousSpecOf []string `protobuf:"bytes,1000,rep,name=drop_previous_spec_of,json=dropPreviousSpecOf,proto3" json:"drop_previous_spec_of,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Only skep has this field; see CreateSecretRequest.private_record.
+	PrivateRecord bool `protobuf:"varint,1001,opt,name=private_record,json=privateRecord,proto3" json:"private_record,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateSecretRequest) Reset() {
@@ -2202,6 +2204,13 @@ func (x *UpdateSecretRequest) GetDropPreviousSpecOf() []string {
 		return x.DropPreviousSpecOf
 	}
 	return nil
+}
+
+func (x *UpdateSecretRequest) GetPrivateRecord() bool {
+	if x != nil {
+		return x.PrivateRecord
+	}
+	return false
 }
 
 type UpdateSecretResponse struct {
@@ -2337,8 +2346,10 @@ func (x *ListSecretsResponse) GetSecrets() []*Secret {
 }
 
 type CreateSecretRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *SecretSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Spec  *SecretSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	// Only skep has this field. Managers set it when they write one of their own secrets, skep.private.*.
+	PrivateRecord bool `protobuf:"varint,1000,opt,name=private_record,json=privateRecord,proto3" json:"private_record,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2378,6 +2389,13 @@ func (x *CreateSecretRequest) GetSpec() *SecretSpec {
 		return x.Spec
 	}
 	return nil
+}
+
+func (x *CreateSecretRequest) GetPrivateRecord() bool {
+	if x != nil {
+		return x.PrivateRecord
+	}
+	return false
 }
 
 type CreateSecretResponse struct {
@@ -5127,12 +5145,13 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"\x10GetSecretRequest\x12\x1b\n" +
 	"\tsecret_id\x18\x01 \x01(\tR\bsecretId\"G\n" +
 	"\x11GetSecretResponse\x122\n" +
-	"\x06secret\x18\x01 \x01(\v2\x1a.docker.swarmkit.v1.SecretR\x06secret\"\xde\x01\n" +
+	"\x06secret\x18\x01 \x01(\v2\x1a.docker.swarmkit.v1.SecretR\x06secret\"\x86\x02\n" +
 	"\x13UpdateSecretRequest\x12\x1b\n" +
 	"\tsecret_id\x18\x01 \x01(\tR\bsecretId\x12B\n" +
 	"\x0esecret_version\x18\x02 \x01(\v2\x1b.docker.swarmkit.v1.VersionR\rsecretVersion\x122\n" +
 	"\x04spec\x18\x03 \x01(\v2\x1e.docker.swarmkit.v1.SecretSpecR\x04spec\x122\n" +
-	"\x15drop_previous_spec_of\x18\xe8\a \x03(\tR\x12dropPreviousSpecOf\"J\n" +
+	"\x15drop_previous_spec_of\x18\xe8\a \x03(\tR\x12dropPreviousSpecOf\x12&\n" +
+	"\x0eprivate_record\x18\xe9\a \x01(\bR\rprivateRecord\"J\n" +
 	"\x14UpdateSecretResponse\x122\n" +
 	"\x06secret\x18\x01 \x01(\v2\x1a.docker.swarmkit.v1.SecretR\x06secret\"\xd5\x02\n" +
 	"\x12ListSecretsRequest\x12H\n" +
@@ -5147,9 +5166,10 @@ const file_api_swarm_v1_control_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"K\n" +
 	"\x13ListSecretsResponse\x124\n" +
-	"\asecrets\x18\x01 \x03(\v2\x1a.docker.swarmkit.v1.SecretR\asecrets\"I\n" +
+	"\asecrets\x18\x01 \x03(\v2\x1a.docker.swarmkit.v1.SecretR\asecrets\"q\n" +
 	"\x13CreateSecretRequest\x122\n" +
-	"\x04spec\x18\x01 \x01(\v2\x1e.docker.swarmkit.v1.SecretSpecR\x04spec\"J\n" +
+	"\x04spec\x18\x01 \x01(\v2\x1e.docker.swarmkit.v1.SecretSpecR\x04spec\x12&\n" +
+	"\x0eprivate_record\x18\xe8\a \x01(\bR\rprivateRecord\"J\n" +
 	"\x14CreateSecretResponse\x122\n" +
 	"\x06secret\x18\x01 \x01(\v2\x1a.docker.swarmkit.v1.SecretR\x06secret\"2\n" +
 	"\x13RemoveSecretRequest\x12\x1b\n" +

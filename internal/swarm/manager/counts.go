@@ -8,6 +8,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/resource"
 )
 
 // Counts is the number of objects of each kind in the swarm.
@@ -72,7 +73,12 @@ func countManagers(members map[string]*swarmv1.ManagerStatus) (c ManagerCounts) 
 func count(v *store.View, now time.Time) *Counts {
 	c := &Counts{
 		Nodes: zeroCounts(swarmv1.NodeStatus_State_name), Tasks: zeroCounts(swarmv1.TaskState_name),
-		Services: v.Services.Len(), Networks: v.Networks.Len(), Secrets: v.Secrets.Len(), Configs: v.Configs.Len(),
+		Services: v.Services.Len(), Networks: v.Networks.Len(), Configs: v.Configs.Len(),
+	}
+	for s := range v.Secrets.Unordered() {
+		if !resource.IsPrivate(s.GetSpec()) {
+			c.Secrets++
+		}
 	}
 	down := map[string]bool{}
 	for n := range v.Nodes.All() {

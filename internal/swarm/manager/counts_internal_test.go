@@ -17,6 +17,8 @@ func TestCount_countsByState(t *testing.T) {
 			&swarmv1.Task{Id: "a", Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING}}, &swarmv1.Task{Id: "b"},
 			&swarmv1.Task{Id: "c", Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_RUNNING}},
 			&swarmv1.Service{Id: "a", Spec: &swarmv1.ServiceSpec{Annotations: &swarmv1.Annotations{Name: "a"}}},
+			&swarmv1.Secret{Id: "a", Spec: &swarmv1.SecretSpec{Annotations: &swarmv1.Annotations{Name: "a"}}},
+			&swarmv1.Secret{Id: "b", Spec: &swarmv1.SecretSpec{Annotations: &swarmv1.Annotations{Name: "skep.private.notify"}}},
 		} {
 			if err := tx.Create(o); err != nil {
 				return err
@@ -30,6 +32,9 @@ func TestCount_countsByState(t *testing.T) {
 	c := count(s.View(), time.Now())
 	if c.Nodes["ready"] != 1 || c.Nodes["unknown"] != 1 || c.Tasks["running"] != 2 || c.Tasks["new"] != 1 || c.Services != 1 {
 		t.Errorf("got %+v", c)
+	}
+	if c.Secrets != 1 {
+		t.Errorf("it counts %d secrets, want 1 without the private record", c.Secrets)
 	}
 	if n, there := c.Tasks["failed"]; n != 0 || !there {
 		t.Error("Tasks has no entry for failed, want 0")

@@ -41,7 +41,7 @@ func TestReceivers_areTestedAndNamedButNeverShown(t *testing.T) {
 	}
 
 	stored := d.node.Store.View().Secrets.ByName(notify.SecretName)
-	shown := get("/secrets/" + stored.GetId())
+	var shown string
 	ask[any](d, "POST", "/configs/create", `{"Name":"last","Data":"eA=="}`, http.StatusCreated)
 	for lines := bufio.NewScanner(watch.Body); lines.Scan() && !strings.Contains(lines.Text(), `"last"`); {
 		shown += lines.Text()

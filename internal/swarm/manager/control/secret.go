@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -21,7 +20,7 @@ func (s *Server) GetSecret(ctx context.Context, req *swarmv1.GetSecretRequest) (
 	if err != nil {
 		return nil, err
 	}
-	secret, err := get(view.Secrets, "secret", req.GetSecretId())
+	secret, err := get(publicSecrets{view}, "secret", req.GetSecretId())
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +35,7 @@ func (s *Server) ListSecrets(ctx context.Context, req *swarmv1.ListSecretsReques
 	}
 	f := req.GetFilters()
 	secrets := list(view.Secrets, f, func(s *swarmv1.Secret) bool {
-		isInternal := s.GetInternal() || strings.HasPrefix(s.GetSpec().GetAnnotations().GetName(), resource.PrivatePrefix)
+		isInternal := s.GetInternal() || resource.IsPrivate(s.GetSpec())
 		return !isInternal && matches(f, s.GetId(), s.GetSpec().GetAnnotations()) && !isHidden(view.Secrets, f, s.GetSpec().GetAnnotations())
 	})
 	for i := range secrets {
@@ -49,6 +48,9 @@ func (s *Server) CreateSecret(ctx context.Context, req *swarmv1.CreateSecretRequ
 	if err := validate.Secret(req.GetSpec()); err != nil {
 		return nil, err
 	}
+	if resource.IsPrivate(req.GetSpec()) && !s.isOwnWrite(ctx, req) {
+		return nil, invalid("names that begin with %s are reserved for skep; choose another name", resource.PrivatePrefix)
+	}
 	secret := &swarmv1.Secret{Id: randomid.New(), Spec: proto.CloneOf(req.GetSpec())}
 	if err := s.create(ctx, secret, "secret", secret.GetSpec().GetAnnotations().GetName()); err != nil {
 		return nil, err
@@ -59,9 +61,14 @@ func (s *Server) CreateSecret(ctx context.Context, req *swarmv1.CreateSecretRequ
 // UpdateSecret can change the labels and the data.
 func (s *Server) UpdateSecret(ctx context.Context, req *swarmv1.UpdateSecretRequest) (*swarmv1.UpdateSecretResponse, error) {
 	this := content{store.KindSecret, req.GetSecretId(), req.GetSpec().GetAnnotations().GetName()}
+	isOwnWrite := s.isOwnWrite(ctx, req)
 	var secret *swarmv1.Secret
 	err := s.updateContent(ctx, this, req.GetSpec().GetData(), req.GetDropPreviousSpecOf(), func(tx *store.Tx) error {
-		old, err := getCurrent(tx.Secrets, "secret", req.GetSecretId(), req.GetSecretVersion())
+		var secrets secretGetter = publicSecrets{tx.View}
+		if isOwnWrite {
+			secrets = tx.Secrets
+		}
+		old, err := getCurrent(secrets, "secret", req.GetSecretId(), req.GetSecretVersion())
 		if err != nil {
 			return err
 		}
@@ -87,7 +94,7 @@ func (s *Server) UpdateSecret(ctx context.Context, req *swarmv1.UpdateSecretRequ
 
 func (s *Server) RemoveSecret(ctx context.Context, req *swarmv1.RemoveSecretRequest) (*swarmv1.RemoveSecretResponse, error) {
 	err := s.update(ctx, func(tx *store.Tx) error {
-		secret, err := get(tx.Secrets, "secret", req.GetSecretId())
+		secret, err := get(publicSecrets{tx.View}, "secret", req.GetSecretId())
 		if err != nil {
 			return err
 		}

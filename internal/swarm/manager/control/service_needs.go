@@ -116,7 +116,8 @@ func networksExist(view *store.View, attachments []*swarmv1.NetworkAttachmentCon
 func secretsExist(view *store.View, references []*swarmv1.SecretReference) error {
 	var missing []string
 	for _, r := range references {
-		if s := view.Secrets.Get(r.GetSecretId()); s == nil || s.GetSpec().GetAnnotations().GetName() != r.GetSecretName() {
+		s := publicSecrets{view}.Get(r.GetSecretId())
+		if s == nil || s.GetSpec().GetAnnotations().GetName() != r.GetSecretName() {
 			missing = append(missing, r.GetSecretName())
 		}
 	}

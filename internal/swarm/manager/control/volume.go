@@ -48,8 +48,9 @@ func (s *Server) CreateVolume(ctx context.Context, req *swarmv1.CreateVolumeRequ
 	}
 	volume := &swarmv1.Volume{Id: randomid.New(), Spec: proto.CloneOf(req.GetSpec())}
 	err := s.update(ctx, func(tx *store.Tx) error {
+		secrets := publicSecrets{tx.View}
 		for _, secret := range volume.GetSpec().GetSecrets() {
-			if tx.Secrets.Get(secret.GetSecret()) == nil {
+			if secrets.Get(secret.GetSecret()) == nil {
 				return invalid("secret not found: %s", secret.GetSecret())
 			}
 		}

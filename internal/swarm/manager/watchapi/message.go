@@ -5,7 +5,14 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/resource"
 )
+
+// isPrivate reports whether an object is one of skep's private records.
+func isPrivate(o store.Object) bool {
+	secret, isSecret := o.(*swarmv1.Secret)
+	return isSecret && resource.IsPrivate(secret.GetSpec())
+}
 
 // eventOf returns an event in the form for clients, without secrets.
 func eventOf(e store.Event, old bool) *swarmv1.WatchMessage_Event {

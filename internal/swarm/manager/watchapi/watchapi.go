@@ -1,7 +1,7 @@
 // Package watchapi implements SwarmKit's Watch service, which streams changes of the store. Its
 // clients are swarmctl, Docker Engines and skep's own event stream.
 //
-// Keys and the content of secrets are omitted, as in the Control service.
+// Keys, the content of secrets and skep's private records are omitted, as in the Control service.
 package watchapi
 
 import (
@@ -54,7 +54,7 @@ func (s *Server) Watch(req *swarmv1.WatchRequest, stream grpc.ServerStreamingSer
 		}
 		message := &swarmv1.WatchMessage{Version: &swarmv1.Version{Index: commit.Version}}
 		for _, e := range commit.Events {
-			if selected(e) {
+			if selected(e) && !isPrivate(e.Object) {
 				message.Events = append(message.Events, eventOf(e, req.GetIncludeOldObject()))
 			}
 		}

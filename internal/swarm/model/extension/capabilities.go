@@ -42,6 +42,8 @@ type Capabilities struct {
 	StackData bool
 	// Leases is set if the node supports the service label skep.failover.
 	Leases bool
+	// PrivateRecords is set if the node, as a manager, marks its requests that write private records.
+	PrivateRecords bool
 	// MovesVolumes is set if managers can copy volumes from and to the node.
 	MovesVolumes bool
 	// Networks is set if the node has skep's overlay networks. The fields below are empty without it.
@@ -67,6 +69,7 @@ const (
 	pluginTmpfs         = "Tmpfs option"
 	pluginVolumeMoves   = "Volume moves"
 	pluginHistory       = "Deploy history"
+	pluginPrivate       = "Private records"
 	pluginNetwork       = "Network"
 	pluginTunnelAddress = "Network address"
 	pluginKey           = "Network key"
@@ -122,6 +125,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.TmpfsOwner = true
 	case kind == pluginHistory && name == "skep":
 		c.History = true
+	case kind == pluginPrivate && name == "skep":
+		c.PrivateRecords = true
 	case kind == pluginVolumeMoves && name == "skep":
 		c.MovesVolumes = true
 	case kind == pluginNetwork && name == CarrierSkep:
@@ -159,6 +164,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.ReadSocket, pluginTaskSocket, skeplabel.SocketRead)
 	add(c.TmpfsOwner, pluginTmpfs, "owner")
 	add(c.History, pluginHistory, "skep")
+	add(c.PrivateRecords, pluginPrivate, "skep")
 	add(c.MovesVolumes, pluginVolumeMoves, "skep")
 	add(c.Networks, pluginNetwork, CarrierSkep)
 	add(c.Networks, pluginTunnelAddress, c.TunnelAddress)

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -63,9 +64,14 @@ func Replace(
 // PrivatePrefix begins the names of private records, which contain credentials that only managers need. Such a record is
 // a JSON object in a secret, because no release returns that from any API: a manager reads it from its own store.
 //
-// Lists of secrets omit them, so that no cleanup removes one. A name must have no underscore, or it could belong to a
-// deployer's stack.
+// The Control and Watch services treat them as absent, so that no cleanup removes one. Only ReplacePrivate writes them.
+// A name must have no underscore, or an older leader would let a deployer's stack own it.
 const PrivatePrefix = "skep.private."
+
+// IsPrivate reports whether a secret is a private record. It ignores case, as the store's index of names does.
+func IsPrivate(spec *swarmv1.SecretSpec) bool {
+	return strings.HasPrefix(strings.ToLower(spec.GetAnnotations().GetName()), PrivatePrefix)
+}
 
 // DecodePrivate returns the values of a private record by their names. For nil, the map is empty.
 func DecodePrivate[T any](stored *swarmv1.Secret) map[string]T {
@@ -77,12 +83,16 @@ func DecodePrivate[T any](stored *swarmv1.Secret) map[string]T {
 // ReplacePrivate stores a private record in place of old, which may be nil. It fails if that has changed meanwhile.
 func ReplacePrivate(ctx context.Context, control swarmv1.ControlClient, name string, old *swarmv1.Secret, record any) error {
 	data, err := json.Marshal(record)
-	spec := &swarmv1.SecretSpec{Annotations: &swarmv1.Annotations{Name: name}, Data: data}
-	if err == nil && old == nil {
-		_, err = control.CreateSecret(ctx, &swarmv1.CreateSecretRequest{Spec: spec})
-	} else if err == nil {
-		update := &swarmv1.UpdateSecretRequest{SecretId: old.GetId(), SecretVersion: old.GetMeta().GetVersion(), Spec: spec}
-		_, err = control.UpdateSecret(ctx, update)
+	if err != nil {
+		return err
 	}
+	spec := &swarmv1.SecretSpec{Annotations: &swarmv1.Annotations{Name: name}, Data: data}
+	if old == nil {
+		_, err = control.CreateSecret(ctx, &swarmv1.CreateSecretRequest{Spec: spec, PrivateRecord: true})
+		return err
+	}
+	_, err = control.UpdateSecret(ctx, &swarmv1.UpdateSecretRequest{
+		SecretId: old.GetId(), SecretVersion: old.GetMeta().GetVersion(), Spec: spec, PrivateRecord: true,
+	})
 	return err
 }
