@@ -117,8 +117,8 @@ func TestExamine_offersTheSnapshotOfLostData(t *testing.T) {
 		volumes []string
 		way     string
 	}{
-		{"shop", []string{"v0", "v1"}, "snapshot of 2000-01-01 00:00 UTC: skep snapshot restore shop;"},
-		{"shop", []string{"v0"}, "UTC (which lacks v1): skep snapshot restore shop;"},
+		{"shop", []string{"v0", "v1"}, "snapshot of 2000-01-01 00:00 UTC, and lose later writes: skep snapshot restore shop;"},
+		{"shop", []string{"v0"}, "UTC (which lacks v1), and lose later writes: skep snapshot restore shop;"},
 		{"shop", []string{"healthy"}, ""},
 		{"other", []string{"v0", "v1"}, ""},
 	} {
