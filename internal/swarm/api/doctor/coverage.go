@@ -42,6 +42,7 @@ func (d *diagnosis) cover() {
 		c.Record(finding.Scope{Kind: finding.InManagers, Node: m.Hostname}, hasAllManagers)
 		d.coverMember(m)
 	}
+	d.coverSnapshots()
 	for _, f := range d.report.Findings {
 		if scope := f.ScopeOrDefault(); !hasIndependentFaults(scope) {
 			c.Record(scope, false)

@@ -54,10 +54,17 @@ func (d *diagnosis) checkSnapshots() {
 		d.fault(finding.Snapshot, name, "restic is missing on "+name+".", "Install it there: any manager may have to save snapshots.")
 	}
 	for _, owner := range d.Swarm.Unsaved {
-		d.faultOf(printable("data of "+owner), finding.Snapshot, "", printable("No snapshot has the data of "+owner+": only stacks are saved."),
-			printable("Deploy it in a stack. To do without snapshots of it, run docker service update --label-add "+
-				skeplabel.Snapshot+"=false "+strings.TrimPrefix(owner, "service ")+"."))
+		d.snapshotFault(ownerScope(finding.InSnapshot, owner), "data of "+owner,
+			"No snapshot has the data of "+owner+": only stacks are saved.",
+			"Deploy it in a stack. To do without snapshots of it, run docker service update --label-add "+
+				skeplabel.Snapshot+"=false "+strings.TrimPrefix(owner, finding.OfService(""))+".")
 	}
+}
+
+func (d *diagnosis) snapshotFault(scope finding.Scope, subject, cause, remedy string) {
+	d.add(finding.Finding{
+		Check: finding.Snapshot, Subject: printable(subject), Scope: scope, Cause: printable(cause), Remedy: printable(remedy),
+	})
 }
 
 // adviseSetup adds a note if the swarm has data, but no snapshots. lacking has the managers without restic.
@@ -76,9 +83,9 @@ func (d *diagnosis) adviseSetup(lacking []string) {
 func (d *diagnosis) checkGaps(o snapshot.Overview) {
 	for _, stack := range slices.Sorted(maps.Keys(o.Stacks)) {
 		for _, g := range o.Stacks[stack].Gaps {
-			d.faultOf(printable(g.Name+" of stack "+stack), finding.Snapshot, "",
-				printable(fmt.Sprintf("The last snapshot of stack %s lacks %s: %s.", stack, g.Name, g.Reason)),
-				printable(g.Remedy+" Then run skep snapshot create "+stack+"."))
+			d.snapshotFault(ownerScope(finding.InSnapshot, finding.OfStack(stack)), g.Name+" of stack "+stack,
+				fmt.Sprintf("The last snapshot of stack %s lacks %s: %s.", stack, g.Name, g.Reason),
+				g.Remedy+" Then run skep snapshot create "+stack+".")
 		}
 	}
 }
@@ -87,47 +94,70 @@ func (d *diagnosis) checkGaps(o snapshot.Overview) {
 // points to the repository, and includes all other failures.
 func (d *diagnosis) checkSchedule(o snapshot.Overview) {
 	var failed, late []string
-	check := func(name string, s snapshot.Status, cause, remedy string) {
-		f := finding.Finding{Check: finding.Snapshot, Subject: printable(name), Cause: withError(cause, s), Remedy: printable(remedy)}
+	check := func(scope finding.Scope, name string, s snapshot.Status, cause, remedy string) {
 		switch {
 		case s.Error != "" && o.Swarm.Error != "":
-			failed, d.report.Included = append(failed, name), append(d.report.Included, f.Key())
+			failed = append(failed, name)
 		case s.Error != "":
-			d.add(f)
-		case !s.Due.IsZero() && d.Now.Sub(s.Due) > overdue:
+			d.snapshotFault(scope, name, withError(cause, s.Error), remedy)
+		case d.isLate(s):
 			late = append(late, name)
 		}
 	}
 	const retry = "Mend the cause; skep tries again by itself"
 	for _, stack := range slices.Sorted(maps.Keys(o.Stacks)) {
-		s := o.Stacks[stack]
-		check("stack "+stack, s, "The snapshot of stack "+stack+" has failed", retry+", or with skep snapshot create "+stack+".")
+		s, owner := o.Stacks[stack], finding.OfStack(stack)
+		check(ownerScope(finding.InSnapshot, owner), owner, s, "The snapshot of "+owner+" has failed",
+			retry+", or with skep snapshot create "+stack+".")
 		if s.Time.IsZero() && s.Error == "" {
 			d.note(finding.Snapshot, "", printable("There is no snapshot of stack "+stack+" yet."), "Wait, or run skep snapshot create.")
 		}
 	}
-	check("the swarm's state", o.Swarm, "", "") // its failure is the common one below
+	schedule, upkeep := finding.Scope{Kind: finding.InSchedule}, finding.Scope{Kind: finding.InUpkeep}
+	check(schedule, "the swarm's state", o.Swarm, "", "") // its failure is the common one below
 	if o.Damage != "" {
-		cause := withError("The repository of the snapshots is damaged", snapshot.Status{Error: o.Damage})
-		d.faultOf("damage", finding.Snapshot, "", cause, snapshot.DamageRemedy)
+		d.snapshotFault(upkeep, "damage", withError("The repository of the snapshots is damaged", o.Damage), snapshot.DamageRemedy)
 	}
-	if o.Damage != "" && o.Upkeep.Error == o.Damage { // the damage is the reason why the upkeep has failed
-		d.report.Included = append(d.report.Included, finding.Finding{Check: finding.Snapshot, Subject: "the upkeep"}.Key())
-	} else {
-		check("the upkeep", o.Upkeep, "The repository could not be pruned or checked", retry+".")
+	if o.Damage == "" || o.Upkeep.Error != o.Damage {
+		check(upkeep, "the upkeep", o.Upkeep, "The repository could not be pruned or checked", retry+".")
 	}
 	if len(failed) > 0 {
-		cause := withError("Snapshots fail for "+someOf(failed), o.Swarm)
-		d.faultOf("repository", finding.Snapshot, "", cause, retry+", or with skep snapshot create.")
+		d.snapshotFault(schedule, "repository", withError("Snapshots fail for "+someOf(failed), o.Swarm.Error),
+			retry+", or with skep snapshot create.")
 	}
 	if len(late) > 0 {
-		d.faultOf("schedule", finding.Snapshot, "", "Snapshots are hours late for "+someOf(late)+".",
+		d.snapshotFault(schedule, "schedule", "Snapshots are hours late for "+someOf(late)+".",
 			"Check that the leader runs this release of skep, and whether restic hangs there.")
 	}
 }
 
-func withError(cause string, s snapshot.Status) string {
-	return strings.TrimRight(printable(cause+": "+s.Error), ". ") + "."
+func (d *diagnosis) isLate(s snapshot.Status) bool {
+	return !s.Due.IsZero() && d.Now.Sub(s.Due) > overdue
+}
+
+// coverSnapshots records the verdicts of snapshots, by the rule of coverage.go. Turning snapshots off mends nothing, so
+// their scopes then count as removed.
+func (d *diagnosis) coverSnapshots() {
+	c := &d.report.Coverage
+	o := d.Swarm.Snapshots
+	hasSucceeded := func(s snapshot.Status) bool { return !s.Time.IsZero() && s.Error == "" && !d.isLate(s) }
+	for owner := range c.Owners {
+		c.Set(ownerScope(finding.InSnapshot, owner), finding.Removed)
+	}
+	hasAllSucceeded := hasSucceeded(o.Swarm)
+	for stack, s := range o.Stacks {
+		c.Record(ownerScope(finding.InSnapshot, finding.OfStack(stack)), hasSucceeded(s))
+		hasAllSucceeded = hasAllSucceeded && s.Error == ""
+	}
+	isSetUp := o.Schedule != ""
+	c.Set(finding.Scope{Kind: finding.InSchedule}, verdictOfWish(isSetUp, hasAllSucceeded))
+	// A repository that was never checked has replaced the one with the fault.
+	hasPassed := o.Upkeep.Error == "" && o.Damage == ""
+	c.Set(finding.Scope{Kind: finding.InUpkeep}, verdictOfWish(!o.Upkeep.Tried.IsZero(), hasPassed))
+}
+
+func withError(cause, text string) string {
+	return strings.TrimRight(printable(cause+": "+text), ". ") + "."
 }
 
 func someOf(names []string) string { return printable(words.List(words.First(names, 5))) }

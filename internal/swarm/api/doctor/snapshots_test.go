@@ -11,6 +11,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
@@ -92,6 +93,61 @@ func TestExamine_checksSnapshots(t *testing.T) {
 			s.addWriter("a_db", map[string]string{swarmv1.LabelStack: "a"})
 		}, notes: []string{"snapshot: the data of stack a."}},
 	})
+}
+
+// setUpAgain replaces the record of the snapshots. Without a record, it turns snapshots off.
+func setUpAgain(r *snapshot.Record) func(*swarm) {
+	return func(s *swarm) {
+		s.write(func(tx *store.Tx) error {
+			if r == nil {
+				return tx.Delete(tx.Secrets.Get("settings"))
+			}
+			record := store.Copy(tx.Resources.Get("record"))
+			value, _ := json.Marshal(r)
+			record.Payload = &anypb.Any{Value: value}
+			return tx.Update(record)
+		})
+	}
+}
+
+// recordWith returns a record in which all has just succeeded, except for a change.
+func recordWith(change func(*snapshot.Record)) *snapshot.Record {
+	start := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // of each bubble
+	good := snapshot.Status{Time: start, Tried: start}
+	r := &snapshot.Record{Stacks: statuses{"a": good}, Swarm: good, Upkeep: good}
+	change(r)
+	return r
+}
+
+func withRecord(r *snapshot.Record) func(*swarm) {
+	return func(s *swarm) {
+		s.addWriter("a_db", map[string]string{swarmv1.LabelStack: "a"})
+		s.setUpSnapshots(*r)
+	}
+}
+
+func TestCoverage_ofAFailedSnapshot(t *testing.T) {
+	fail := func(r *snapshot.Record) { r.Stacks["a"] = snapshot.Status{Error: "n4 is down"} }
+	runSequels(t, finding.Snapshot, withRecord(recordWith(fail)),
+		sequel{"saved", setUpAgain(recordWith(func(*snapshot.Record) {})), finding.Well},
+		sequel{"saved with a gap", setUpAgain(recordWith(func(r *snapshot.Record) {
+			r.Stacks["a"] = snapshot.Status{Time: r.Swarm.Time, Gaps: []snapshot.Gap{{Name: "/srv/db"}}}
+		})), finding.Unproven},
+		sequel{"all fail", setUpAgain(recordWith(func(r *snapshot.Record) {
+			fail(r)
+			r.Swarm.Error = "timeout"
+		})), finding.Unproven},
+		sequel{"not yet in another repository", setUpAgain(&snapshot.Record{}), finding.Unproven},
+		sequel{"turned off", setUpAgain(nil), finding.Removed},
+	)
+}
+
+func TestCoverage_ofADamagedRepository(t *testing.T) {
+	runSequels(t, finding.Snapshot, withRecord(recordWith(func(r *snapshot.Record) { r.Reading.Damage = "bad pack" })),
+		sequel{"read without an error", setUpAgain(recordWith(func(*snapshot.Record) {})), finding.Well},
+		sequel{"another repository", setUpAgain(&snapshot.Record{}), finding.Removed},
+		sequel{"turned off", setUpAgain(nil), finding.Removed},
+	)
 }
 
 func TestExamine_repeatsOnlyARestoreThatAsksFirst(t *testing.T) {

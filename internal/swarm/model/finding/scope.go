@@ -33,6 +33,9 @@ const (
 	InStandby  ScopeKind = "standby"    // the standby of Owner is up to date
 	InRound    ScopeKind = "round"      // the last round of that standby
 	InFailover ScopeKind = "failover"   // the data of Owner would fail over
+	InSnapshot ScopeKind = "snapshot"   // the last snapshot of Owner is complete and in time
+	InSchedule ScopeKind = "schedule"   // all scheduled snapshots succeed in time
+	InUpkeep   ScopeKind = "upkeep"     // the repository of the snapshots has passed its check
 	InDiskList ScopeKind = "disk-list"  // Node has listed all of its disks
 	InPathList ScopeKind = "paths-list" // Node has listed all of its paths, or those to Peer if that is set
 )

@@ -29,6 +29,12 @@ func ending(key string, scope finding.Scope, verdict finding.Verdict) string {
 		return fmt.Sprintf("The standby of %s is up to date.", scope.Owner)
 	case finding.InFailover:
 		return fmt.Sprintf("The %s is ready for a failover.", scope.Owner)
+	case finding.InSnapshot:
+		return fmt.Sprintf("The %s has a new snapshot.", scope.Owner)
+	case finding.InSchedule:
+		return "Snapshots are saved again."
+	case finding.InUpkeep:
+		return "The repository of the snapshots has passed its check."
 	default:
 	}
 	check, _, _ := strings.Cut(key, "/")
@@ -58,6 +64,10 @@ func removal(scope finding.Scope) string {
 		return fmt.Sprintf("The %s was removed, or no longer asks for a standby.", scope.Owner)
 	case finding.InFailover:
 		return fmt.Sprintf("The %s was removed, or no longer asks for a failover.", scope.Owner)
+	case finding.InSnapshot:
+		return fmt.Sprintf("The %s was removed, or is no longer meant to be saved.", scope.Owner)
+	case finding.InSchedule, finding.InUpkeep:
+		return "The swarm no longer uses that repository for snapshots."
 	case finding.InRestore, finding.InData:
 		return fmt.Sprintf("The %s was removed.", scope.Owner)
 	default:
