@@ -17,8 +17,8 @@ import (
 
 func TestSnapshots_bringEverythingBack(t *testing.T) {
 	saveAndLoseEverything(t, sftp(t, debianRestic(t)), refusesBadRepositories, returnsDataAndRelease, rehearses,
-		limitsDeployers, needsOnlyResticAndTar, survivesKilledRestore, reportsDownHome, survivesKilledUpload,
-		reportsDamageUntilItIsRepaired)
+		limitsDeployers, needsOnlyResticAndTar, reportsDamageUntilItIsRepaired, survivesKilledRestore, reportsDownHome,
+		survivesKilledUpload)
 }
 
 func TestSnapshots_workWithEachResticAndStorage(t *testing.T) {
