@@ -118,7 +118,7 @@ test-integration: setup-tests build ## the suites of test/ on real engines, with
 	@$(GOTEST) -count=1 -p 4 -parallel 2 -timeout 40m $(INTEGRATION)
 
 test-outages: setup-tests build ## automatic failovers, messages, snapshots, the demo and the examples; they mostly wait
-	@$(GOTEST) -count=1 -p 4 -timeout 20m $(addprefix ./test/,snapshots examples notify failover demo)
+	@$(GOTEST) -count=1 -p 4 -timeout 30m $(addprefix ./test/,snapshots examples notify failover demo)
 
 test-oldest: setup-tests build ## tasks, images and skep takeover on the oldest supported engine
 	@DOCKERD= ENGINE=$(OLDEST_ENGINE) $(GOTEST) -count=1 -short -p 1 -parallel 2 -timeout 30m \

@@ -35,7 +35,7 @@ func reportsDownHome(s *swarm) {
 	s.Crash("n3")
 	s.Until("docker node ls | grep n3.*Down")
 	s.snapshot("n2", "setup --schedule '@every 20s' --keep last=1")
-	o := s.awaitOverview(func(o snapshot.Overview) bool { return !o.Upkeep.Tried.IsZero() && o.Stacks["blog"].Error != "" })
+	o := s.awaitOverview(func(o snapshot.Overview) bool { return !o.Upkeep.Time.IsZero() && o.Stacks["blog"].Error != "" })
 	s.snapshot("n1", "setup "+rarely)
 	s.wantNo(o.Upkeep.Error+o.Swarm.Error+o.Stacks["shop"].Error, ".")
 	s.want(o.Stacks["blog"].Error, "n3")

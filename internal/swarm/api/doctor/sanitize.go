@@ -54,6 +54,14 @@ func cleanFindings(all []finding.Finding) {
 	}
 }
 
+// printable makes a text safe for a terminal, and cuts it to maxText. It cuts between two clauses if it can, because half
+// of a command may do something else.
 func printable(text string) string {
-	return words.Printable(strings.ToValidUTF8(text[:min(len(text), maxText)], ""))
+	if len(text) > maxText {
+		text = text[:maxText]
+		if end := max(strings.LastIndex(text, ". "), strings.LastIndex(text, "; ")); end > 0 {
+			text = text[:end] + "."
+		}
+	}
+	return words.Printable(strings.ToValidUTF8(text, ""))
 }
