@@ -18,6 +18,7 @@ func reportsDamageUntilItIsRepaired(s *swarm) {
 
 	s.want(s.refused("n3", "check"), "damaged", "skep snapshot check")
 	s.Until("$SKEP doctor | grep '" + fault + "'")
+	s.want(s.refused("n2", "create blog"), "cannot be read back") // it shares the damaged data
 
 	restic := conda(s.T, "restic") + " --no-cache "
 	advice := s.record("! " + restic + "check --read-data")

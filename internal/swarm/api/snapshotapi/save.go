@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
@@ -21,10 +22,14 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/node/backup"
 )
+
+// maxQuestions is the number of questions about directories that are open at a time.
+const maxQuestions = 32
 
 // saveStack saves a stack, and sets the ID, the time, the volumes and the gaps of the result.
 func (j *job) saveStack(ctx context.Context, stack string, result *snapshot.Status) error {
@@ -32,11 +37,9 @@ func (j *job) saveStack(ctx context.Context, stack string, result *snapshot.Stat
 	if err != nil {
 		return err
 	}
-	directories := contents.Directories(view, stack)
-	for _, d := range directories {
-		j.examine(ctx, d)
-	}
-	c, err := contents.Collect(view, stack, directories)
+	survey := contents.NewSurvey(view, stack)
+	j.complete(ctx, view, survey)
+	c, err := contents.Collect(view, stack, survey)
 	if err != nil {
 		return err
 	}
@@ -58,6 +61,12 @@ func (j *job) saveStack(ctx context.Context, stack string, result *snapshot.Stat
 	if err := j.saveImages(ctx, c); err != nil {
 		return err
 	}
+	if j.recorded.Reading.Damage != "" {
+		j.say("The repository is damaged, so the snapshot of %s is read back.", stack)
+		if err := j.catalog.ReadBack(ctx, m); err != nil {
+			return fmt.Errorf("it cannot be read back from the damaged repository: %w; see skep doctor", err)
+		}
+	}
 	if err := j.catalog.PutManifest(ctx, m); err != nil {
 		return err
 	}
@@ -69,13 +78,32 @@ func (j *job) saveStack(ctx context.Context, stack string, result *snapshot.Stat
 	return nil
 }
 
-// examine asks the node of a directory what is at that path.
-func (j *job) examine(ctx context.Context, d *contents.Directory) {
-	d.Err = j.Engines.OnNode(ctx, d.Node.ID, func(ctx context.Context, n volumecopy.Node) error {
-		data, err := n.Inspect(ctx, d.Path)
-		d.Facts = localvolume.Facts{Exists: data.Exists, KeepsData: data.KeepsData, Token: data.Token}
-		return err
-	})
+// complete asks the nodes the questions of a survey. The answers of a node that is down or fails stay unknown.
+func (j *job) complete(ctx context.Context, view *store.View, survey contents.Survey) {
+	var asking errgroup.Group
+	asking.SetLimit(maxQuestions)
+	for path, answers := range survey {
+		for _, a := range answers {
+			if tasks.NodeDown(view.Nodes.Get(a.Node.ID)) {
+				continue
+			}
+			asking.Go(func() error {
+				return j.Engines.OnNode(ctx, a.Node.ID, func(ctx context.Context, n volumecopy.Node) error {
+					data, err := n.Inspect(ctx, path)
+					if err != nil {
+						return err
+					}
+					a.IsKnown = true
+					a.IsEmpty = data.Empty
+					a.Facts = localvolume.Facts{Exists: data.Exists, KeepsData: data.KeepsData, Token: data.Token}
+					return nil
+				})
+			})
+		}
+	}
+	if err := asking.Wait(); err != nil {
+		j.say("A node has not described a directory: %v.", err)
+	}
 }
 
 // describe says what a new snapshot has, and what it lacks.
@@ -88,6 +116,9 @@ func (j *job) describe(c *contents.Collection) {
 		if !slices.ContainsFunc(c.Gaps, func(g snapshot.Gap) bool { return g.Name == name }) {
 			j.say("  %s is not in it: %s.", name, c.Omitted[name])
 		}
+	}
+	for _, name := range c.SavedAnyway {
+		j.say("Warning: %s has opted out, but another mount has the same files. They are saved, and a restore replaces them.", name)
 	}
 	for _, g := range c.Gaps {
 		j.say("Warning: the snapshot lacks %s: %s. %s", g.Name, g.Reason, g.Remedy)

@@ -8,7 +8,7 @@ const (
 )
 
 // DamageRemedy says what to do about damage in the repository.
-const DamageRemedy = "New snapshots may share the damaged data. Run restic check --read-data, and repair the repository as " +
+const DamageRemedy = "Any snapshot may have lost data. Run restic check --read-data, and repair the repository as " +
 	"restic 0.17 or later advises there. Then run skep snapshot create and skep snapshot check. " +
 	"Or run skep snapshot setup with a new repository."
 

@@ -188,6 +188,29 @@ func (c *Catalog) PutPart(ctx context.Context, file string, write func(context.C
 	return c.Backup(ctx, hostPrefix+c.Swarm, file, []string{partTag}, write)
 }
 
+// filesOf returns the names of a snapshot's parts.
+func filesOf(m *Manifest) []string {
+	files := slices.Compact(slices.Sorted(maps.Values(m.Images)))
+	for _, home := range m.Homes {
+		files = append(files, home.File)
+	}
+	return files
+}
+
+// ReadBack reads all parts of a snapshot that has no manifest yet. restic does not upload data that the repository has, so
+// a new part is damaged if that data is.
+func (c *Catalog) ReadBack(ctx context.Context, m *Manifest) error {
+	if err := c.Load(ctx); err != nil {
+		return err
+	}
+	for _, file := range filesOf(m) {
+		if err := c.ReadPart(ctx, file, io.Discard); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // PutManifest completes a snapshot, if the repository lists all its parts. Entries has that snapshot after the next Load.
 func (c *Catalog) PutManifest(ctx context.Context, m *Manifest) error {
 	m.Version, m.Swarm = version, c.Swarm
@@ -195,10 +218,7 @@ func (c *Catalog) PutManifest(ctx context.Context, m *Manifest) error {
 	if m.Incomplete {
 		tags.Set("incomplete", "true")
 	}
-	tags["needs"] = slices.Compact(slices.Sorted(maps.Values(m.Images)))
-	for _, home := range m.Homes {
-		tags.Add("needs", home.File)
-	}
+	tags["needs"] = filesOf(m)
 	if err := c.Load(ctx); err != nil {
 		return err
 	}

@@ -27,6 +27,8 @@ type Collection struct {
 	Sources []*Source
 	// Gaps has the part of the manifest's Omitted that is a fault.
 	Gaps []snapshot.Gap
+	// SavedAnyway has the data that has opted out, but is a part of data that has not.
+	SavedAnyway []string
 }
 
 // Source is a node with data to save.
@@ -37,9 +39,9 @@ type Source struct {
 	Tokens map[string]string
 }
 
-// Collect plans the snapshot of a stack. directories is the result of [Directories], completed by the answers of their
+// Collect plans the snapshot of a stack. survey is the result of [NewSurvey] for the same view, with the answers of the
 // nodes. It fails if data with a home is not at hand.
-func Collect(v *store.View, stack string, directories []*Directory) (*Collection, error) {
+func Collect(v *store.View, stack string, survey Survey) (*Collection, error) {
 	m := &catalog.Manifest{Images: map[string]string{}, Omitted: map[string]string{}}
 	m.Stack, m.Stacks = stack, slices.Sorted(maps.Keys(snapshot.Stacks(v.Services.All())))
 	m.Objects.StoreSnapshot = new(swarmv1.StoreSnapshot)
@@ -57,7 +59,7 @@ func Collect(v *store.View, stack string, directories []*Directory) (*Collection
 		addService(v, m.Objects.StoreSnapshot, s)
 	}
 	c := &Collection{Manifest: m}
-	if err := c.addData(v, directories); err != nil {
+	if err := c.addData(v, survey); err != nil {
 		return nil, err
 	}
 	return c, nil

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
@@ -33,6 +32,7 @@ type copyOnNode struct {
 const (
 	remoteRemedy  = "Back it up by other means."
 	oneNodeRemedy = "Snapshots save only data that is on one node."
+	optedOut      = "it has opted out"
 	noDataYet     = "it has no data yet"
 )
 
@@ -46,44 +46,64 @@ func usesOf(v *store.View, stack string) []snapshot.Use {
 }
 
 // addData decides for each use of the stack whether its data is saved, is left out on purpose, or is a gap.
-func (c *Collection) addData(v *store.View, directories []*Directory) error {
+func (c *Collection) addData(v *store.View, survey Survey) error {
 	uses := usesOf(v, c.Stack)
 	omissions := make([]omission, len(uses))
 	saved := map[string]copyOnNode{}
 	for i, u := range uses {
-		var err error
 		if isHomeless(v, u) {
-			omissions[i], err = addDirectory(v, saved, u, directories)
-		} else {
-			omissions[i], err = addHomed(v, saved, u)
+			omissions[i] = survey.addDirectory(v, saved, u, uses)
+			continue
 		}
+		o, err := addHomed(v, saved, u)
 		if err != nil {
 			return err
 		}
+		omissions[i] = o
 	}
 	names := slices.Sorted(maps.Keys(saved))
 	for _, name := range names {
 		c.addToSource(name, saved[name])
 	}
 	for i, u := range uses {
-		o := omissions[i]
-		if o.reason == "" && !u.NeedsHome {
+		if omissions[i].reason == "" && !u.NeedsHome {
 			// With this label, the restored service runs on the node that gets the directory.
 			skeplabel.DataPaths.Add(labelsOf(named(c.Objects.GetServices(), nameOf(u.Service))), u.Name)
 		}
-		if source, isSaved := saved[localvolume.Outermost(names, u.Name)]; isSaved {
-			o = otherCopies(v, u, source.node)
+		outer := localvolume.Outermost(names, u.Name)
+		source, isSaved := saved[outer]
+		if !isSaved {
+			continue
 		}
+		omissions[i] = otherCopies(v, u, source.node, survey)
+		if u.OptsOut && u.Writes && !slices.Contains(c.SavedAnyway, u.Name) {
+			c.SavedAnyway = append(c.SavedAnyway, u.Name)
+		}
+	}
+	c.addOmissions(uses, omissions)
+	return nil
+}
+
+// addOmissions records the omission of each use.
+func (c *Collection) addOmissions(uses []snapshot.Use, omissions []omission) {
+	isGap := func(i int) bool { return omissions[i].remedy != "" && uses[i].NeedsSaving() }
+	// One label has all paths of a service, so each of its gaps names the same value.
+	gapPaths := map[string][]string{}
+	for i, u := range uses {
+		if isGap(i) {
+			gapPaths[nameOf(u.Service)] = append(gapPaths[nameOf(u.Service)], u.ContainerPath)
+		}
+	}
+	for i, u := range uses {
+		o := omissions[i]
 		isSpareSlot := u.PerSlot && o.reason == noDataYet
 		switch {
-		case o.reason == "", isSpareSlot:
-		case o.remedy != "" && u.NeedsSaving():
-			c.addGap(snapshot.Gap{Name: u.Name, Reason: o.reason, Remedy: o.remedy + " " + optOutOf(u)})
-		default:
+		case isGap(i):
+			c.addGap(snapshot.Gap{Name: u.Name, Reason: o.reason, Remedy: o.remedy + " " + optOutOf(u, gapPaths[nameOf(u.Service)])})
+		case o.reason != "" && !isSpareSlot:
 			c.omit(u.Name, o.reason)
 		}
 	}
-	return nil
 }
 
 // addHomed adds the data of a use to saved, if that data has a home. It fails if the data is not at hand.
@@ -111,7 +131,7 @@ func whyOmitted(v *store.View, u snapshot.Use, r *localvolume.Record) omission {
 	followsHome := u.NeedsHome || u.Bound && u.Writes && !u.IsMachinePath
 	switch {
 	case u.OptsOut:
-		return omission{reason: "it has opted out"}
+		return omission{reason: optedOut}
 	case u.IsRemote, r.State == localvolume.Shared && !localvolume.IsDirectory(u.Name):
 		return omission{"it is on network storage, or belongs to a plugin", remoteRemedy}
 	case r.State == localvolume.Shared:
@@ -137,81 +157,34 @@ func notLocalDirectory() omission {
 	}
 }
 
-// addDirectory adds the data of a use without a home to saved, if its node has described it as local data.
-func addDirectory(v *store.View, saved map[string]copyOnNode, u snapshot.Use, directories []*Directory) (omission, error) {
-	d := directoryAt(directories, u.Name)
-	if d == nil {
-		return whyNoDirectory(v, u), nil
-	}
-	if tasks.NodeDown(v.Nodes.Get(d.Node.ID)) {
-		return omission{}, fmt.Errorf("%s is on %s, which is down", u.Name, d.Node)
-	}
-	var paths []string
-	for _, other := range directories {
-		paths = append(paths, other.Path)
-	}
-	outer := directoryAt(directories, localvolume.Outermost(paths, d.Path))
-	isLocal := d.Facts.KeepsData || d.Facts.Token == localvolume.FileToken && d != outer
-	switch err := cmp.Or(outer.Err, d.Err); {
-	case err != nil:
-		return omission{err.Error(), "Check that skep runs on " + d.Node.String() + ", and can read that path."}, nil
-	case !d.Facts.Exists:
-		return omission{reason: noDataYet}, nil
-	case !isLocal, !outer.Facts.KeepsData:
-		return notLocalDirectory(), nil
-	}
-	saved[d.Path] = copyOnNode{node: d.Node, token: d.Facts.Token}
-	return omission{}, nil
-}
-
-func directoryAt(directories []*Directory, path string) *Directory {
-	if i := slices.IndexFunc(directories, func(d *Directory) bool { return d.Path == path }); i >= 0 {
-		return directories[i]
-	}
-	return nil
-}
-
-// whyNoDirectory judges a use without a home that [Directories] has left out.
-func whyNoDirectory(v *store.View, u snapshot.Use) omission {
-	switch {
-	case u.OptsOut:
-		return omission{reason: "it has opted out"}
-	case !u.Writes:
-		return omission{reason: "it is only read, and belongs to the machine"}
-	}
-	for t := range v.Tasks.ByService(u.Service.GetId()) {
-		if tasks.WasAssigned(t) {
-			return omission{"its services do not all run on one node of the swarm", oneNodeRemedy}
-		}
-	}
-	return omission{reason: noDataYet}
-}
-
-// otherCopies judges a use of data that is saved from a node. Tasks on other nodes write to other copies.
-func otherCopies(v *store.View, u snapshot.Use, source localvolume.Node) omission {
+// otherCopies judges a use of data that is saved from a node. Other nodes may have other data of the stack by that name.
+func otherCopies(v *store.View, u snapshot.Use, source localvolume.Node, survey Survey) omission {
 	if !u.NeedsSaving() {
 		return omission{}
 	}
+	onlyOne := fmt.Sprintf("only its copy on %s is saved, and ", source)
 	var others []string
 	for _, n := range runningNodes(v, u) {
 		if volumes.Successor(v, n.GetId()) != volumes.Successor(v, source.ID) {
 			others = append(others, localvolume.NodeOf(n).String())
 		}
 	}
-	if len(others) == 0 {
-		return omission{}
+	if len(others) > 0 {
+		return omission{onlyOne + nameOf(u.Service) + " also writes to those on " + someOf(others), oneNodeRemedy}
 	}
-	slices.Sort(others)
-	reason := fmt.Sprintf("only its copy on %s is saved, and %s also writes to those on %s",
-		source, nameOf(u.Service), words.List(words.First(others, 3)))
-	return omission{reason, oneNodeRemedy}
+	if doubt := survey.doubt(u.Name, source.ID); doubt != "" {
+		return omission{onlyOne + doubt, homeRemedy}
+	}
+	return omission{}
 }
 
-// optOutOf returns the sentence that says how to end the gap of a use without saving its data.
-func optOutOf(u snapshot.Use) string {
-	targets := append(skeplabel.SnapshotSkipOf(u.Service.GetSpec().GetAnnotations()), u.ContainerPath)
+// optOutOf returns the sentence that says how to end the gap of a use without saving its data. paths has the container's
+// paths of all gaps of its service.
+func optOutOf(u snapshot.Use, paths []string) string {
+	paths = slices.Concat(skeplabel.SnapshotSkipOf(u.Service.GetSpec().GetAnnotations()), paths)
+	slices.Sort(paths)
 	return fmt.Sprintf("To do without it, add %s=%s to the deploy.labels of %s, or mount it read-only.",
-		skeplabel.SnapshotSkip, strings.Join(targets, ","), nameOf(u.Service))
+		skeplabel.SnapshotSkip, strings.Join(slices.Compact(paths), ","), nameOf(u.Service))
 }
 
 // addToSource adds a volume or a path to the source for its node.

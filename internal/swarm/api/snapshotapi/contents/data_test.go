@@ -1,16 +1,20 @@
 package contents_test
 
 import (
-	"errors"
 	"fmt"
+	"path"
+	"slices"
 	"strings"
 	"testing"
+
+	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/api/snapshotapi/catalog"
 	"github.com/skep/skep/internal/swarm/api/snapshotapi/contents"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // run adds a service of the stack shop, and a running task on each of some nodes. labels, mode and mounts are parts of
@@ -31,21 +35,28 @@ func (s swarm) run(name, labels, mode, mounts string, nodes ...string) {
 	}
 }
 
-// collect plans a snapshot of shop. The last element of a path says what its node answers; most are local directories.
+// collect plans a snapshot of shop. A node that is up has files at a path if it runs a task, or if the last element of the
+// path has its name. That element also says what is there; most paths are local directories.
 func (s swarm) collect() (*contents.Collection, error) {
-	directories := contents.Directories(s.View(), "shop")
-	for _, d := range directories {
-		d.Facts = localvolume.Facts{Exists: true, KeepsData: true, Token: "token"}
-		switch d.Path[strings.LastIndex(d.Path, "/")+1:] {
-		case "nfs":
-			d.Facts = localvolume.Facts{Exists: true}
-		case "file":
-			d.Facts = localvolume.Facts{Exists: true, Token: localvolume.FileToken}
-		case "silent":
-			d.Err = errors.New("the node does not answer")
+	v := s.View()
+	survey := contents.NewSurvey(v, "shop")
+	for name, answers := range survey {
+		kind := path.Base(name)
+		for _, a := range answers {
+			a.IsKnown = kind != "silent" && !tasks.NodeDown(v.Nodes.Get(a.Node.ID))
+			a.IsEmpty = len(slices.Collect(v.Tasks.ByNode(a.Node.ID))) == 0 && !strings.Contains(kind, a.Node.ID)
+			switch {
+			case !a.IsKnown, a.IsEmpty:
+			case kind == "nfs":
+				a.Facts = localvolume.Facts{Exists: true}
+			case kind == "file":
+				a.Facts = localvolume.Facts{Exists: true, Token: localvolume.FileToken}
+			default:
+				a.Facts = localvolume.Facts{Exists: true, KeepsData: true, Token: "token"}
+			}
 		}
 	}
-	return contents.Collect(s.View(), "shop", directories)
+	return contents.Collect(v, "shop", survey)
 }
 
 func (s swarm) mustCollect() *contents.Collection {
@@ -83,29 +94,33 @@ func TestCollect_savesWhatAServiceWrites_orRecordsAGap(t *testing.T) {
 		writer
 		saved, gap string
 	}{
-		"a volume":                       {writer{oneReplica, volume("placed", ""), onN1}, "placed", ""},
-		"a directory without a home":     {writer{oneReplica, bind("/srv/db/"), []string{"n2"}}, "/srv/db", ""},
-		"replicas on one node":           {writer{twoReplicas, bind("/srv/db"), []string{"n1", "n1"}}, "/srv/db", ""},
-		"a directory on two nodes":       {writer{twoReplicas, bind("/srv/db"), onBoth}, "", "do not all run on one node"},
-		"a volume on two nodes":          {writer{twoReplicas, volume("placed", ""), onBoth}, "placed", "also writes to those on n2"},
-		"a volume without a record":      {writer{oneReplica, volume("unknown", ""), onN1}, "", "have not recorded its home"},
-		"the volume of a global service": {writer{"global {}", volume("logs", ""), onBoth}, "", "each node has its own"},
-		"the path of a global service":   {writer{"global {}", bind("/srv/logs"), onN1}, "", "each node has its own"},
-		"a name with the node":           {writer{oneReplica, volume("v-{{.Node.ID}}", ""), onN1}, "", "each node has its own"},
-		"a network volume":               {writer{oneReplica, volume("nas", nfs), onN1}, "", "network storage"},
-		"a network directory":            {writer{oneReplica, bind("/mnt/nfs"), onN1}, "", "network storage"},
-		"a single file":                  {writer{oneReplica, bind("/etc/file"), onN1}, "", "single file"},
-		"a node that cannot tell":        {writer{oneReplica, bind("/srv/silent"), onN1}, "", "does not answer"},
-		"a socket":                       {writer{oneReplica, bind("/var/run/docker.sock"), onN1}, "", ""},
-		"a volume in memory":             {writer{oneReplica, volume("tmp", strings.Replace(nfs, "nfs", "tmpfs", 1)), onN1}, "", ""},
-		"a service that has never run":   {writer{oneReplica, bind("/srv/db"), nil}, "", ""},
+		"a volume":                         {writer{oneReplica, volume("placed", ""), onN1}, "placed", ""},
+		"a directory without a home":       {writer{oneReplica, bind("/srv/db/"), []string{"n2"}}, "/srv/db", ""},
+		"replicas on one node":             {writer{twoReplicas, bind("/srv/db"), []string{"n1", "n1"}}, "/srv/db", ""},
+		"a directory on two nodes":         {writer{twoReplicas, bind("/srv/db"), onBoth}, "", "run on several nodes"},
+		"a volume on two nodes":            {writer{twoReplicas, volume("placed", ""), onBoth}, "placed", "also writes to those on n2"},
+		"a volume without a record":        {writer{oneReplica, volume("unknown", ""), onN1}, "", "have not recorded its home"},
+		"the volume of a global service":   {writer{"global {}", volume("logs", ""), onBoth}, "", "each node has its own"},
+		"the path of a global service":     {writer{"global {}", bind("/srv/logs"), onN1}, "", "each node has its own"},
+		"a name with the node":             {writer{oneReplica, volume("v-{{.Node.ID}}", ""), onN1}, "", "each node has its own"},
+		"a network volume":                 {writer{oneReplica, volume("nas", nfs), onN1}, "", "network storage"},
+		"a network directory":              {writer{oneReplica, bind("/mnt/nfs"), onN1}, "", "network storage"},
+		"a single file":                    {writer{oneReplica, bind("/etc/file"), onN1}, "", "single file"},
+		"a node that cannot tell":          {writer{oneReplica, bind("/srv/silent"), onN1}, "", "has not said"},
+		"files on another node too":        {writer{oneReplica, bind("/srv/on-n2"), onN1}, "/srv/on-n2", "files at that path on n2"},
+		"a stopped service":                {writer{oneReplica, bind("/srv/on-n2"), nil}, "/srv/on-n2", ""},
+		"stopped, with files on two nodes": {writer{oneReplica, bind("/srv/on-n1-n2"), nil}, "", "on n1 and n2"},
+		"stopped, with silent nodes":       {writer{oneReplica, bind("/srv/silent"), nil}, "", "it is unknown"},
+		"a socket":                         {writer{oneReplica, bind("/var/run/docker.sock"), onN1}, "", ""},
+		"a volume in memory":               {writer{oneReplica, volume("tmp", strings.Replace(nfs, "nfs", "tmpfs", 1)), onN1}, "", ""},
+		"a service that has never run":     {writer{oneReplica, bind("/srv/db"), nil}, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := collectWriter(t, c.writer, "")
 			var saved, gap string
 			for _, source := range got.Sources {
 				saved += strings.Join(source.Home.Volumes, " ")
-				equal(t, source.Node.ID, c.nodes[0])
+				equal(t, source.Node.ID, append(c.nodes, "n2")[0])
 			}
 			for _, g := range got.Gaps {
 				gap += g.Reason
@@ -148,24 +163,55 @@ func TestCollect_givesADirectoryAHomeInTheRestoredStack(t *testing.T) {
 	equal(t, localvolume.MountsOfSlot(s.View().Services.Get("shop_db"), 1)[0].NeedsHome, false)
 }
 
-func TestCollect_failsWhileTheNodeOfADirectoryIsDown(t *testing.T) {
+func TestCollect_hasAGapWhileANodeThatMayHaveTheDirectoryIsDown(t *testing.T) {
 	s := empty(t, "n1", "n2")
 	s.run("shop_db", "", oneReplica, bind("/srv/db"), "n2")
-	s.powerOff("n2")
-	if _, err := s.collect(); err == nil || !strings.Contains(err.Error(), "n2, which is down") {
+	s.powerOff("n1")
+	c := s.mustCollect()
+	if len(c.Homes) != 1 || len(c.Gaps) != 1 || !strings.Contains(c.Gaps[0].Remedy, "skep.volume-policy=wait") {
+		t.Errorf("it has %v, and the gaps %v", c.Homes, c.Gaps)
+	}
+}
+
+func TestCollect_namesSkippedDataThatAnotherMountHas_andOneLabelForAllGaps(t *testing.T) {
+	s := empty(t, "n1")
+	s.run("shop_web", `labels {key: "skep.snapshot-skip" value: "/media"}`, oneReplica, bind("/srv/app")+`
+		mounts {type: BIND source: "/srv/app/media" target: "/media"}
+		mounts {type: BIND source: "/mnt/nfs" target: "/nfs"} mounts {type: BIND source: "/etc/file" target: "/file"}`, "n1")
+	c := s.mustCollect()
+	equal(t, c.SavedAnyway, []string{"/srv/app/media"})
+	equal(t, len(c.Gaps), 2)
+	for _, g := range c.Gaps {
+		equal(t, strings.Contains(g.Remedy, "skep.snapshot-skip=/file,/media,/nfs "), true)
+	}
+}
+
+func TestRestore_refusesADirectoryOfWhichAnotherStackUsesAPart(t *testing.T) {
+	s := empty(t, "n1", "n2")
+	s.run("shop_db", "", oneReplica, bind("/srv/db"), "n2")
+	m := s.mustCollect().Manifest
+	s.run("other", `labels {key: "com.docker.stack.namespace" value: "other"}`, oneReplica, bind("/srv/db/part"), "n2")
+	_, err := contents.Restore(s.View(), []*catalog.Manifest{m}, "", nil)
+	if err == nil || !strings.Contains(err.Error(), "other uses /srv/db/part too") {
 		t.Fatal(err)
 	}
 }
 
-func TestRestore_refusesADirectoryThatAnotherStackUses(t *testing.T) {
+func TestRestore_warnsOfEachDirectoryWithoutAHome_andKeepsOneThatItHasGot(t *testing.T) {
 	s := empty(t, "n1", "n2")
 	s.run("shop_db", "", oneReplica, bind("/srv/db"), "n2")
+	s.run("shop_web", `labels {key: "skep.snapshot-skip" value: "/data"}`, oneReplica, bind("/srv/cache"), "n2")
+	s.plan(s.mustCollect().Manifest, "", "shop_db may start on a node without /srv/db", "--label-add skep.volume-policy=wait shop_web")
+
 	m := s.mustCollect().Manifest
-	s.run("other", `labels {key: "com.docker.stack.namespace" value: "other"}`, oneReplica, bind("/srv/db"), "n2")
-	_, err := contents.Restore(s.View(), []*catalog.Manifest{m}, "", nil)
-	if err == nil || !strings.Contains(err.Error(), "other uses /srv/db too") {
-		t.Fatal(err)
-	}
+	s.change(func(tx *store.Tx) error {
+		web := store.Copy(tx.Services.Get("shop_web"))
+		web.Spec = proto.CloneOf(web.GetSpec())
+		web.Spec.Annotations.Labels["skep.volume-policy"] = "wait"
+		return tx.Update(web)
+	})
+	restored := s.plan(m, "").Services[1]
+	equal(t, localvolume.MountsOfSlot(restored, 1)[0].NeedsHome, true)
 }
 
 func TestOmitImage_isAGapWithItsRemedy_andThePlanNamesIt(t *testing.T) {

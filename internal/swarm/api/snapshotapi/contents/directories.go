@@ -1,29 +1,45 @@
 package contents
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// Directory is a bind mount without a home, as in a stack of `docker stack deploy`. No record says where its data is. But
-// if all its users in the stack run on one node, the data that they work with is there, and a snapshot saves that.
-type Directory struct {
-	Path string
+// This file is about bind mounts without a home, as in a stack of `docker stack deploy`.
+//
+// No record says where their data is, and their tasks may start on any node. So all nodes are asked. A snapshot saves the
+// directory from the node on which its services run, or else from the only node that has files there. That is known to be
+// the stack's data only if no other node has any. In all other cases, the snapshot has a gap, even if it saves one copy.
+
+// Survey has the answers of all nodes about each path.
+type Survey map[string][]*Answer
+
+// Answer is what one node has at a path.
+type Answer struct {
 	Node localvolume.Node
-	// Facts is the answer of the node, or Err the reason why there is none. The caller of Directories sets them.
-	Facts localvolume.Facts
-	Err   error
+	// IsKnown is set if the node has answered. Only then are Facts and IsEmpty valid.
+	IsKnown bool
+	Facts   localvolume.Facts
+	IsEmpty bool
 }
 
-// Directories returns the paths without a home that a stack writes to on one node, and the mounted paths inside of them.
-func Directories(v *store.View, stack string) []*Directory {
+func (a *Answer) hasFiles() bool { return a.IsKnown && a.Facts.Exists && !a.IsEmpty }
+
+const homeRemedy = "Give it a home: add " + skeplabel.VolumePolicy + "=wait to the deploy.labels of the services that write to it."
+
+// NewSurvey returns the questions about the paths without a home that a stack writes to, and about the mounted paths inside
+// of them. The caller completes the answers.
+func NewSurvey(v *store.View, stack string) Survey {
 	uses := usesOf(v, stack)
 	var written []string
 	for _, u := range uses {
@@ -31,21 +47,17 @@ func Directories(v *store.View, stack string) []*Directory {
 			written = append(written, u.Name)
 		}
 	}
-	byPath := map[string]*Directory{}
+	survey := Survey{}
 	for _, u := range uses {
-		outer := localvolume.Outermost(written, u.Name)
-		if !isHomeless(v, u) || !slices.Contains(written, outer) {
+		isWritten := slices.Contains(written, localvolume.Outermost(written, u.Name))
+		if !isWritten || !isHomeless(v, u) || survey[u.Name] != nil {
 			continue
 		}
-		if nodes := nodesUsing(v, uses, outer); len(nodes) == 1 {
-			byPath[u.Name] = &Directory{Path: u.Name, Node: localvolume.NodeOf(nodes[0])}
+		for n := range v.Nodes.All() {
+			survey[u.Name] = append(survey[u.Name], &Answer{Node: localvolume.NodeOf(n)})
 		}
 	}
-	var all []*Directory
-	for _, path := range slices.Sorted(maps.Keys(byPath)) {
-		all = append(all, byPath[path])
-	}
-	return all
+	return survey
 }
 
 // isHomeless reports whether a use is of a path that has no record, and that a restore could give a home.
@@ -57,52 +69,125 @@ func isHomeless(v *store.View, u snapshot.Use) bool {
 	return !isTracked
 }
 
-// nodesUsing returns the nodes on which services use a path, or a path inside of it. Global services do not count, because
-// they never follow data.
-func nodesUsing(v *store.View, uses []snapshot.Use, path string) []*swarmv1.Node {
-	var nodes []*swarmv1.Node
-	for _, u := range uses {
-		if (u.Name == path || localvolume.IsInside(u.Name, path)) && !tasks.IsGlobal(u.Service) {
-			nodes = appendNew(nodes, nodesOf(v, u)...)
-		}
-	}
-	return nodes
+// outermost returns the surveyed path that contains a path, or else the path itself.
+func (s Survey) outermost(path string) string {
+	return localvolume.Outermost(slices.Collect(maps.Keys(s)), path)
 }
 
-// nodesOf returns the nodes on which a service uses some data. If it does not run now, as a job between its runs, those
-// are the nodes on which it has run.
-func nodesOf(v *store.View, u snapshot.Use) []*swarmv1.Node {
-	if nodes := runningNodes(v, u); len(nodes) > 0 {
-		return nodes
+// answer returns what a node has said about a path. The survey must have both.
+func (s Survey) answer(path, nodeID string) *Answer {
+	return s[path][slices.IndexFunc(s[path], func(a *Answer) bool { return a.Node.ID == nodeID })]
+}
+
+// addDirectory adds the data of a use without a home to saved, if some node's copy can be chosen.
+func (s Survey) addDirectory(v *store.View, saved map[string]copyOnNode, u snapshot.Use, uses []snapshot.Use) omission {
+	switch {
+	case s[u.Name] != nil:
+	case u.OptsOut:
+		return omission{reason: optedOut}
+	default:
+		return omission{reason: "it is only read, and belongs to the machine"}
 	}
-	return nodesOfTasks(v, u, func(t *swarmv1.Task) bool {
-		return tasks.Prepared(t) && t.GetStatus().GetState() != swarmv1.TaskState_REJECTED
-	})
+	source, o := s.chooseCopy(v, s.outermost(u.Name), uses)
+	if source == nil {
+		return o
+	}
+	own := s.answer(u.Name, source.Node.ID)
+	switch {
+	case !own.IsKnown:
+		return silence(own)
+	case !own.Facts.Exists:
+		return omission{reason: noDataYet}
+	case !own.Facts.KeepsData && !own.Facts.IsFile():
+		return notLocalDirectory()
+	}
+	saved[u.Name] = copyOnNode{node: own.Node, token: own.Facts.Token}
+	return omission{}
+}
+
+// chooseCopy returns the answer of the node from which to save an outermost path, or nil and the reason.
+func (s Survey) chooseCopy(v *store.View, path string, uses []snapshot.Use) (*Answer, omission) {
+	candidates := s.ofRunningServices(v, path, uses)
+	if len(candidates) > 1 {
+		return nil, omission{"its services run on several nodes", oneNodeRemedy}
+	}
+	if len(candidates) == 0 {
+		candidates = slices.DeleteFunc(slices.Clone(s[path]), func(a *Answer) bool { return !a.hasFiles() })
+	}
+	isNotLocal := func(a *Answer) bool { return a.Facts.Exists && !a.Facts.KeepsData }
+	switch {
+	case slices.ContainsFunc(candidates, isNotLocal):
+		return nil, notLocalDirectory()
+	case len(candidates) == 1 && !candidates[0].IsKnown:
+		return nil, silence(candidates[0])
+	case len(candidates) == 1 && candidates[0].Facts.Exists:
+		return candidates[0], omission{}
+	}
+	if doubt := s.doubt(path, ""); doubt != "" {
+		return nil, omission{"it has no home, and " + doubt, homeRemedy}
+	}
+	return nil, omission{reason: noDataYet}
+}
+
+// ofRunningServices returns the answers of the nodes on which services run with a path, or with a path inside of it. Global
+// services do not count, because they never follow data.
+func (s Survey) ofRunningServices(v *store.View, path string, uses []snapshot.Use) []*Answer {
+	var answers []*Answer
+	for _, u := range uses {
+		if u.Name != path && !localvolume.IsInside(u.Name, path) || tasks.IsGlobal(u.Service) {
+			continue
+		}
+		for _, n := range runningNodes(v, u) {
+			if a := s.answer(path, n.GetId()); !slices.Contains(answers, a) {
+				answers = append(answers, a)
+			}
+		}
+	}
+	return answers
+}
+
+// doubt returns a clause about the nodes that have or may have files at a path, other than the one with an ID. It returns
+// "" if there is none, or if the path was not surveyed.
+func (s Survey) doubt(path, sourceID string) string {
+	var having, silent []string
+	for _, a := range s[path] {
+		switch {
+		case a.Node.ID == sourceID:
+		case a.hasFiles():
+			having = append(having, a.Node.String())
+		case !a.IsKnown:
+			silent = append(silent, a.Node.String())
+		}
+	}
+	if len(having) > 0 {
+		return "there are files at that path on " + someOf(having)
+	}
+	if len(silent) > 0 {
+		return "it is unknown what is at that path on " + someOf(silent)
+	}
+	return ""
+}
+
+func silence(a *Answer) omission {
+	return omission{
+		fmt.Sprintf("the node %s has not said what is at that path", a.Node),
+		fmt.Sprintf("Check that skep runs on %s, and can read that path.", a.Node),
+	}
+}
+
+func someOf(names []string) string {
+	return words.List(words.First(slices.Sorted(slices.Values(names)), 3))
 }
 
 // runningNodes returns the nodes on which a service runs with some data.
 func runningNodes(v *store.View, u snapshot.Use) []*swarmv1.Node {
-	return nodesOfTasks(v, u, func(t *swarmv1.Task) bool { return tasks.Wanted(t) && tasks.Running(t) })
-}
-
-// nodesOfTasks returns the nodes of those tasks of a service that mount some data, and match.
-func nodesOfTasks(v *store.View, u snapshot.Use, matches func(*swarmv1.Task) bool) []*swarmv1.Node {
 	var nodes []*swarmv1.Node
 	for t := range v.Tasks.ByService(u.Service.GetId()) {
 		n := v.Nodes.Get(t.GetNodeId())
-		if n == nil || !matches(t) {
+		if n == nil || !tasks.Wanted(t) || !tasks.Running(t) || slices.Contains(nodes, n) {
 			continue
 		}
 		if _, mounts := volumes.MountOf(v, t, u.Name); mounts {
-			nodes = appendNew(nodes, n)
-		}
-	}
-	return nodes
-}
-
-func appendNew(nodes []*swarmv1.Node, more ...*swarmv1.Node) []*swarmv1.Node {
-	for _, n := range more {
-		if !slices.Contains(nodes, n) {
 			nodes = append(nodes, n)
 		}
 	}

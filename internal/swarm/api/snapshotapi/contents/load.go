@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -94,11 +95,37 @@ func (p *Plan) checkIdle(r *localvolume.Record) {
 	p.checkUsers(r.Node.ID, r.Name)
 }
 
-// checkUsers refuses data that a service outside of the restored stacks uses on a node.
+// checkUsers refuses data on a node if a service outside of the restored stacks uses it, or a part of it.
 func (p *Plan) checkUsers(nodeID, name string) {
-	for _, t := range volumes.Occupants(p.view, nodeID, name) {
-		if user := p.view.Services.Get(t.GetServiceId()); user != nil && tasks.Wanted(t) && !slices.Contains(p.Present, user) {
-			p.refuse("%s uses %s too, and is not restored; stop it first", nameOf(user), name)
+	for t := range p.view.Tasks.ByNode(nodeID) {
+		user := p.view.Services.Get(t.GetServiceId())
+		if user == nil || !tasks.Wanted(t) || !tasks.Occupies(t) || slices.Contains(p.Present, user) {
+			continue
+		}
+		for _, m := range localvolume.MountsOf(user, t) {
+			if m.Name == name || localvolume.IsInside(m.Name, name) {
+				p.refuse("%s uses %s too, and is not restored; stop it first", nameOf(user), m.Name)
+			}
+		}
+	}
+}
+
+// noteHomelessData names the directories that a service writes to and may lose sight of, because they have no home.
+func (p *Plan) noteHomelessData(s *swarmv1.Service) {
+	hasPolicy := labelsOf(s)[skeplabel.Compose] == "true" || skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) != ""
+	if hasPolicy || p.rehearsal != nil || tasks.IsGlobal(s) {
+		return
+	}
+	hasLoad := slices.ContainsFunc(p.mounts[s], func(m localvolume.Mount) bool { return m.Bound && p.loadOf(m.Name) != nil })
+	for _, m := range p.mounts[s] {
+		switch {
+		case !m.Writes, !localvolume.IsDirectory(m.Name), localvolume.IsOfSystem(m.Name):
+		case p.loadOf(m.Name) != nil:
+			p.say("Warning: after the next docker stack deploy, %s may start on a node without %s; add %s=wait to its deploy.labels",
+				nameOf(s), m.Name, skeplabel.VolumePolicy)
+		case !hasLoad && !m.NeedsHome && p.view.Services.ByName(nameOf(s)) != nil:
+			p.say("Warning: %s may start on another node, without the present files in %s; to prevent that, first run "+
+				"docker service update --label-add %s=wait %[1]s", nameOf(s), m.Name, skeplabel.VolumePolicy)
 		}
 	}
 }

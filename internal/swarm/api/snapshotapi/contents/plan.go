@@ -79,6 +79,7 @@ func Restore(v *store.View, manifests []*catalog.Manifest, as string, node *swar
 	for _, s := range p.Services { // an anonymous volume that is not restored stays as it is, or starts empty
 		s.AnonymousVolumes = slices.DeleteFunc(s.AnonymousVolumes, func(v *swarmv1.AnonymousVolume) bool { return p.loadOf(v.GetName()) == nil })
 		p.checkUnsavedData(s)
+		p.noteHomelessData(s)
 	}
 	return p, errors.Join(p.problems...)
 }
@@ -181,6 +182,9 @@ func keepPresent(s, present *swarmv1.Service) {
 		if labelsOf(s)[label] = labelsOf(present)[label]; labelsOf(s)[label] == "" {
 			delete(labelsOf(s), label)
 		}
+	}
+	if labelsOf(present)[skeplabel.VolumePolicy] == string(skeplabel.VolumeWait) { // its directories keep their homes
+		labelsOf(s)[skeplabel.VolumePolicy] = string(skeplabel.VolumeWait)
 	}
 	c, login := containerOf(s), containerOf(present).GetPullOptions().GetRegistryAuth()
 	if login != "" && registryauth.Host(c.GetImage()) == registryauth.Host(containerOf(present).GetImage()) {
