@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
 	"golang.org/x/sync/errgroup"
 
@@ -21,6 +22,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/snapshotapi/contents"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -159,6 +161,9 @@ func (j *job) export(ctx context.Context, view *store.View, m *catalog.Manifest,
 		err = j.Engines.OnNode(ctx, source.ID, func(ctx context.Context, n volumecopy.Node) error {
 			return n.Export(ctx, tokens, nil, begin)
 		})
+	}
+	if errdefs.IsConflict(err) { // the node refuses to copy some of the data
+		err = fmt.Errorf("%w; to save the stack without a mount, list its path in the label %s", err, skeplabel.SnapshotSkip)
 	}
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), fmt.Errorf("node %s: %w", source, err))
