@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	at "github.com/skep/skep/internal/docker/imagearchive/archivetest"
@@ -22,7 +23,8 @@ func TestFindUnpublished_savesOnlyAcceptedImages_andNamesTheWorkerOfOthers(t *te
 	engines[0].AddImage(named(app, "app:1"))
 	engines[0].AddImage(enginetest.Image{ID: at.Image{}.ID(), Tags: []string{"pulled:1"}, Digests: []string{pinned}})
 	engines[1].AddImage(named(app, "claimed:1"))
-	engines[1].AddImage(enginetest.Image{ID: forged.ID(), Tags: []string{"theirs:1"}, Digests: []string{"theirs@" + forged.ID()}})
+	theirs := "sha256:" + strings.Repeat("7", 64)
+	engines[1].AddImage(enginetest.Image{ID: theirs, Tags: []string{"theirs:1"}, Digests: []string{"theirs@" + app.ID()}})
 	c := (&clustertest.Swarm{}).Manage(t, multiengine.Config{}, engines...)
 	saved := images.Unpublished{ID: app.ID(), CanSave: true}
 	inRegistry := images.Unpublished{IsInRegistry: true}

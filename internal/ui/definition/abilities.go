@@ -53,6 +53,9 @@ func explainLabel(name, value string, spec *swarmv1.ServiceSpec) string {
 		return when(skeplabel.RunOf(a) != nil, "Containers get these options of docker run, on nodes with skep only.")
 	case skeplabel.Schedule:
 		return explainSchedule(skeplabel.ScheduleOf(spec))
+	case skeplabel.SnapshotSkip:
+		paths := skeplabel.SnapshotSkipOf(a)
+		return when(len(paths) > 0, "Snapshots leave out what is mounted at: "+list(paths...)+".")
 	case skeplabel.After:
 		names := skeplabel.AfterOf(a)
 		return when(len(names) > 0, "Tasks wait until these services are ready: "+list(names...)+".")

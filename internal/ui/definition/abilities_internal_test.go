@@ -33,6 +33,8 @@ func TestAbilities_eachLabelOfServicesAndContainersHasASentence(t *testing.T) {
 		skeplabel.Autoscale: {"2-10 cpu=70%", "2 to 10 replicas, so that each uses about 70 % of its CPU."},
 		skeplabel.Rebalance: {"2", "2 tasks at a time"},
 		skeplabel.Drain:     {"90", "for 1m30s"},
+
+		skeplabel.SnapshotSkip: {"/cache,/media", "mounted at: /cache, /media."},
 	}
 	for _, l := range skeplabel.All() {
 		if l.SetBySkep() || l.On != skeplabel.OnService && l.On != skeplabel.OnContainer {
