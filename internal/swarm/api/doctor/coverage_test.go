@@ -79,7 +79,7 @@ func absences(more ...sequel) []sequel {
 		n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, extension.ShutdownStopping.Plugin())
 	}
 	return append(more,
-		sequel{"silent", func(s *swarm) { s.n(5).frozen = true }, finding.Unproven},
+		sequel{"silent", func(s *swarm) { s.n(5).frozen.Store(true) }, finding.Unproven},
 		sequel{"down", func(s *swarm) { s.n(5).goDown() }, finding.Unproven},
 		sequel{"shuts down", func(s *swarm) { s.n(5).changeRecord(shutDown) }, finding.Unproven},
 		sequel{"removed", removeN5, finding.Removed},
@@ -114,14 +114,14 @@ func TestCoverage_ofAManagersFaultAboutAnotherNode(t *testing.T) {
 	}
 	runSequels(t, finding.Identity, post,
 		sequel{"mended", func(s *swarm) { s.n(2).posted = nil }, finding.Well},
-		sequel{"the manager is silent", func(s *swarm) { s.n(2).frozen = true }, finding.Unproven},
+		sequel{"the manager is silent", func(s *swarm) { s.n(2).frozen.Store(true) }, finding.Unproven},
 	)
 }
 
 func TestCoverage_ofADeadNode(t *testing.T) {
 	runSequels(t, finding.Node, func(s *swarm) { s.n(5).goDown() },
 		sequel{"back", func(s *swarm) {
-			s.n(5).frozen = false
+			s.n(5).frozen.Store(false)
 			s.n(5).changeRecord(func(n *swarmv1.Node) { n.Status.State = swarmv1.NodeStatus_READY })
 		}, finding.Well},
 		sequel{"drained", func(s *swarm) {
@@ -134,7 +134,9 @@ func TestCoverage_ofADeadNode(t *testing.T) {
 func TestCoverage_ofAnEngine(t *testing.T) {
 	answer := func(status doctor.EngineStatus) func(*swarm) {
 		return func(s *swarm) {
+			s.mu.Lock()
 			s.n(5).engine = status
+			s.mu.Unlock()
 			time.Sleep(15 * time.Second)
 		}
 	}
@@ -165,7 +167,9 @@ func TestCoverage_ofAPath(t *testing.T) {
 		}, finding.Well},
 		sequel{"the peer is down", func(s *swarm) { s.n(5).goDown() }, finding.Unproven},
 		sequel{"the peer is no longer probed", func(s *swarm) {
+			s.mu.Lock()
 			s.machines = s.machines[:4]
+			s.mu.Unlock()
 			time.Sleep(15 * time.Second)
 		}, finding.Removed},
 		sequel{"the daemon has restarted", func(s *swarm) { s.n(1).start() }, finding.Unproven},

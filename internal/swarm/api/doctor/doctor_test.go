@@ -114,7 +114,7 @@ func TestExamine_checksThatNodesAnswer(t *testing.T) {
 			s.n(5).goDown()
 			s.n(5).changeRecord(func(n *swarmv1.Node) { n.Spec.Availability = swarmv1.NodeSpec_DRAIN })
 		}, notes: []string{"node n5: drained and down"}},
-		{name: "frozen", cause: func(s *swarm) { s.n(5).frozen = true }, faults: []string{
+		{name: "frozen", cause: func(s *swarm) { s.n(5).frozen.Store(true) }, faults: []string{
 			"path n1: to n5", "path n2: to n5", "path n3: to n5", "path n4: to n5",
 			"node n5: does not answer the manager n1",
 		}},
@@ -220,7 +220,7 @@ func TestExamine_onOtherNodesExaminesOnlyThese(t *testing.T) {
 		"node n2: is in no swarm":                  func(m *machine) { m.state = node.Inactive },
 		"engine n2: without the skep that runs":    func(m *machine) { m.state, m.engine.InSwarm = node.Inactive, true },
 		"path n2: The manager n1 refuses":          func(m *machine) { m.swarm.n(1).refuses = true },
-		"path n2: to n1 at 192.0.2.1, port 4799/u": func(m *machine) { m.swarm.n(1).frozen = true },
+		"path n2: to n1 at 192.0.2.1, port 4799/u": func(m *machine) { m.swarm.n(1).frozen.Store(true) },
 	} {
 		inSwarm(t, 2, 1, func(s *swarm) {
 			cause(s.n(2))

@@ -42,6 +42,9 @@ type swarm struct {
 	byAddress  map[netip.Addr]*machine
 	lastBackup time.Time
 
+	// mu guards machines, and the field engine of each, for tests that change them while a Doctor runs.
+	mu sync.Mutex
+
 	requests, connections, packets atomic.Int64
 }
 
@@ -66,7 +69,7 @@ type machine struct {
 	logger    *slog.Logger
 	rawAnswer string // replaces the response to a manager
 
-	frozen       bool // accepts connections, and answers nothing
+	frozen       atomic.Bool // accepts connections, and answers nothing
 	engineFrozen bool
 	lacksRestic  bool
 	refuses      bool        // connections to its manager
@@ -142,6 +145,12 @@ func (m *machine) start() {
 
 func (s *swarm) n(number int) *machine { return s.machines[number-1] }
 
+func (s *swarm) all() []*machine {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.machines
+}
+
 func (s *swarm) create(objects ...store.Object) {
 	for _, o := range objects {
 		if err := s.store.Update(s.t.Context(), func(tx *store.Tx) error { return tx.Create(o) }); err != nil {
@@ -162,13 +171,13 @@ func (m *machine) changeRecord(change func(*swarmv1.Node)) {
 
 // goDown makes the machine silent, and its node down.
 func (m *machine) goDown() {
-	m.frozen = true
+	m.frozen.Store(true)
 	m.changeRecord(func(n *swarmv1.Node) { n.Status.State = swarmv1.NodeStatus_DOWN })
 }
 
 func (s *swarm) deliver(kind pathprobe.Kind, to netip.Addr, packet []byte) {
 	s.packets.Add(1)
-	if m := s.byAddress[to]; !m.frozen && !m.tunnelClosed.Load() {
+	if m := s.byAddress[to]; !m.frozen.Load() && !m.tunnelClosed.Load() {
 		m.prober.Receive(kind, packet)
 	}
 }
@@ -187,12 +196,14 @@ func (m *machine) examineEngine(ctx context.Context) doctor.EngineStatus {
 		<-ctx.Done()
 		return doctor.EngineStatus{Err: ctx.Err(), Hostname: m.peer.Name}
 	}
+	m.swarm.mu.Lock()
+	defer m.swarm.mu.Unlock()
 	return m.engine
 }
 
 func (m *machine) Local() node.Local {
 	local := node.Local{State: m.state, NodeID: m.peer.ID, Error: m.err}
-	for _, other := range m.swarm.machines {
+	for _, other := range m.swarm.all() {
 		if other.manages {
 			address := netip.AddrPortFrom(other.peer.Address, 2377)
 			local.Remotes = append(local.Remotes, &swarmv1.Peer{NodeId: other.peer.ID, Addr: address.String()})
@@ -229,7 +240,7 @@ func (m *machine) Members() map[string]*swarmv1.ManagerStatus {
 
 func (m *machine) ProbePaths(ctx context.Context, thorough bool) pathprobe.Survey {
 	var others []pathprobe.Peer
-	for _, other := range m.swarm.machines {
+	for _, other := range m.swarm.all() {
 		if other != m {
 			others = append(others, other.peer)
 		}
@@ -257,7 +268,7 @@ func (m *machine) serve(conn net.Conn) {
 	switch {
 	case err != nil || r.URL.Path != doctor.FactsPath:
 		m.swarm.t.Errorf("request %v: %v", r, err)
-	case m.frozen:
+	case m.frozen.Load():
 		_, _ = conn.Read(make([]byte, 1)) // until the manager gives up
 	case m.rawAnswer != "":
 		fmt.Fprint(conn, m.rawAnswer)
