@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/swarm/node/backup"
+	"github.com/skep/skep/internal/testing/longtest"
 	"github.com/skep/skep/test/programs"
 )
 
@@ -49,11 +50,16 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestUpgrade upgrades what runs on three engines from each release, and downgrades it again.
+// TestUpgrade upgrades what runs on three engines from each release, and downgrades it again. The releases between
+// the first and the last one are left to the long tests: TestUpgrade_keepsReplicasWithTheirData upgrades from each of them.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	for _, release := range strings.Fields(cmp.Or(os.Getenv(releasedVar), releases)) {
+	all := strings.Fields(cmp.Or(os.Getenv(releasedVar), releases))
+	for i, release := range all {
 		t.Run("from "+release, func(t *testing.T) {
+			if i > 0 && i < len(all)-1 {
+				longtest.Only(t)
+			}
 			c := newCluster(t, release)
 			t.Run("manage", func(t *testing.T) { testManage(t, c) })
 			t.Run("swarm", func(t *testing.T) { testSwarm(t, c) })
