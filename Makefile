@@ -1,7 +1,9 @@
 # `make help` lists the targets, from the comments that begin with ##.
 
-# Without the paths of this checkout in them, packages are compiled once for all checkouts.
-export GOFLAGS := $(shell go env GOFLAGS) -trimpath
+# Without the paths of this checkout in them, packages are compiled once for all checkouts. Without debug information,
+# and with rare garbage collections, the compiler needs a third less time for the same machine code.
+QUICK_FLAGS = -trimpath -gcflags=all=-dwarf=false -ldflags=-w '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
+export GOFLAGS := $(shell go env GOFLAGS) $(QUICK_FLAGS)
 # Releases are static, and so are the programs that tests put into images. They all share compiled packages.
 export CGO_ENABLED ?= 0
 # The skep that real engines are tested with.
@@ -19,10 +21,13 @@ UNIT = ./api/... ./bench/... ./cmd/... ./demo/... ./internal/...
 SIMULATION = ./internal/swarm/manager/simulation
 UNIT_WITHOUT_SIMULATION = $$(go list $(UNIT) | grep -v /simulation$$)
 # The longest packages start first: at the end they would leave the processors idle.
-INTEGRATION = $(addprefix ./test/,swarm network upgrade virtualengine volumes docs stores ha images) \
-	  $$(go list ./test/... | grep -vE '/(ui|takeover|chaos|demo|examples|failover|notify|snapshots)$$')
+INTEGRATION = $(addprefix ./test/,volumes upgrade swarm deploy network virtualengine docs imagegc reach users stores images ha) \
+	  $$(go list ./test/... | grep -vE '/(ui|takeover|chaos|demo|examples|failover|notify|replacing|snapshots)$$')
 # With this overlay of Go's runtime, a seed gives the same run each time: see internal/testing/repeatable.
 OVERLAY = bin/overlay/overlay.json
+
+# These options tell a second make that the first one has installed and built everything.
+PREPARED = $(addprefix --old-file=,setup-journeys setup-tests setup-clients build)
 
 MAKEFLAGS += --no-print-directory
 .PHONY: FORCE $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
@@ -38,28 +43,37 @@ build: ## bin/skep
 # The journeys mostly wait, so the unit tests run meanwhile. What both need is compiled first.
 test: setup-journeys build ## the unit tests, and the main journeys on real engines; ENGINE=28 selects an engine
 	@go tool -n gotestsum >/dev/null
-	@$(MAKE) --keep-going --jobs=2 --old-file=setup-journeys --old-file=build test-journeys test-unit
+	@$(MAKE) $(PREPARED) --keep-going --jobs=2 test-journeys test-unit
 
+# Many tests wait, so there are more packages at a time than a small machine has processors. The package that
+# waits longest starts first.
+test-unit: build ## only the unit tests, without root or installations; Go repeats only those that a change affects
+	@$(GOTEST) -short -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) ./internal/swarm/node $(PRODUCT)
+
+# The linters would spend much of their time on garbage collection.
+LINTER_HEAP = GOGC=400 GOMEMLIMIT=3GiB
 check: ## formatting, linters, go mod tidy, generated docs
 	@unformatted="$$(gofmt -l api bench cmd demo internal packaging test)"; \
 	  if [ -n "$$unformatted" ]; then echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
 	go vet ./...
-	go tool staticcheck ./...
-	scripts/lint.sh
+	$(LINTER_HEAP) go tool staticcheck ./...
+	$(LINTER_HEAP) scripts/lint.sh
 	go mod tidy -diff
 	@go run ./cmd/skep-docs | diff docs/reference/commands.md - || { echo "docs/reference/commands.md is out of date: run make docs"; exit 1; }
 	@go run ./cmd/skep-docs labels | diff docs/reference/labels.md - || { echo "docs/reference/labels.md is out of date: run make docs"; exit 1; }
 	@go run ./cmd/skep-docs compose | diff docs/reference/compose-keys.md - || { echo "docs/reference/compose-keys.md is out of date: run make docs"; exit 1; }
 
-# A test that lacks root, a program or a commit fails here, instead of being skipped. On a line with
-# --jobs, the tests on real engines mostly wait, so other work uses the processors meanwhile.
+# A test that lacks root, a program or a commit fails here, instead of being skipped.
+#
+# The time is that of the processors, so the order keeps them busy. The suites that mostly wait start first, and the
+# compilers and shorter suites work meanwhile. The integration suites need all processors by themselves.
 ci: export SKEP_TEST_STRICT = 1
-ci: setup-tests setup-clients ## all that must pass before a change lands; needs root, Debian and a full clone
-	$(MAKE) test ENGINE=$(OLDEST_ENGINE)
-	$(MAKE) ENGINE=newest --keep-going --jobs=2 --output-sync test-outages check check-release test-race test-simulation
-	$(MAKE) ENGINE=newest --keep-going test-latest test-integration
-	$(MAKE) ENGINE=newest --keep-going --jobs=2 --output-sync test-clients test-oldest test-tools
-	$(MAKE) ENGINE=newest test-chaos durations
+ci: ## all that must pass before a change lands; needs root, Debian and a full clone
+	$(MAKE) --jobs=2 setup-clients build
+	$(MAKE) $(PREPARED) test ENGINE=$(OLDEST_ENGINE)
+	$(MAKE) $(PREPARED) ENGINE=newest --keep-going --jobs=3 --output-sync test-outages check test-chaos \
+	  test-clients test-race test-tools test-oldest test-latest test-simulation check-release released
+	$(MAKE) $(PREPARED) ENGINE=newest test-integration durations
 
 demo: build bin/engines demo/hello/hello ## a site with data survives a power cut; DEMO=real or DEMO=simulated
 	demo/demo.sh up $(DEMO)
@@ -88,12 +102,7 @@ clean: ## removes bin/
 help: ## this list
 	@awk -F ':.*## ' '/^## / { print "\n" substr($$0, 4) } /^[a-z-]+:.*## / { printf "  %-17s %s\n", $$1, $$2 }' Makefile
 
-## The parts of make test
-
-# Many tests wait, so there are more packages at a time than a small machine has processors. The package that
-# waits longest starts first.
-test-unit: setup-journeys build ## skep's unit tests, with fewer random cases; Go repeats only those that a change affects
-	@$(GOTEST) -short -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) ./internal/swarm/node $(PRODUCT)
+## The parts of make ci
 
 # A test is a journey if its name begins with this.
 JOURNEY = TestJourney_
@@ -101,15 +110,15 @@ test-journeys: setup-journeys build ## containers, services, ports, a Compose fi
 	@$(GOTEST) -count=1 -p 4 -parallel 2 -timeout 20m -run '^$(JOURNEY)' \
 	  $$(grep -rl '^func $(JOURNEY)' ./test | sed 's|/[^/]*$$||' | sort -u)
 
-## The other parts of make ci
-
 # With -race, Go 1.26 crashes now and then when two timers of a test in virtual time are due at once.
-# Without GORACE, the race detector would wait a second at the end of each package.
+# Without GORACE, the race detector would wait a second at the end of each package. Without inlining, the
+# compiler needs half the time.
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
 	  GOTOOLCHAIN=$$(GOTOOLCHAIN=go1.27.4 go version >/dev/null 2>&1 && echo go1.27.4 || echo local)
+RACE_FLAGS = -race -gcflags='all=-dwarf=false -l' -gcflags=std=-dwarf=false
 test-race: setup-tests build ## all unit tests, of the benchmarks too, with all cases, under the race detector of Go 1.27
-	@$(RACE) $(GOTEST) -race -p 3 $$(go list ./internal/swarm/node $(UNIT) | grep -vE '/(simulation|testing/arch)$$')
-	@$(RACE) $(GOTEST)-simulation -race -short $(SIMULATION)
+	@$(RACE) $(GOTEST) $(RACE_FLAGS) -p 3 $$(go list ./internal/swarm/node $(UNIT) | grep -vE '/(simulation|testing/arch)$$')
+	@$(RACE) $(GOTEST)-simulation $(RACE_FLAGS) -short $(SIMULATION)
 
 test-simulation: $(OVERLAY) ## simulated swarms under random faults
 	@$(GOTEST) -overlay $(OVERLAY) $(SIMULATION)
@@ -118,7 +127,7 @@ test-integration: setup-tests build ## the suites of test/ on real engines, with
 	@$(GOTEST) -count=1 -p 4 -parallel 2 -timeout 40m $(INTEGRATION)
 
 test-outages: setup-tests build ## automatic failovers, messages, snapshots, the demo and the examples; they mostly wait
-	@$(GOTEST) -count=1 -p 4 -timeout 30m $(addprefix ./test/,snapshots examples notify failover demo)
+	@$(GOTEST) -count=1 -p 4 -timeout 30m $(addprefix ./test/,snapshots examples notify failover replacing demo)
 
 test-oldest: setup-tests build ## tasks, images and skep takeover on the oldest supported engine
 	@DOCKERD= ENGINE=$(OLDEST_ENGINE) $(GOTEST) -count=1 -short -p 1 -parallel 2 -timeout 30m \
@@ -129,11 +138,9 @@ test-latest: setup-tests build ## containers, images, networks, services and a C
 	@dockerd=$$(scripts/engine.sh $(LATEST_ENGINE)) && DOCKERD=$$dockerd PATH="$${dockerd%/*}:$$PATH" \
 	  $(GOTEST) -count=1 -p 3 -parallel 2 -timeout 20m -run '^$(JOURNEY)' ./test/deploy ./test/swarm ./test/virtualengine
 
-# Compose is built first, which takes minutes once.
 SHORT ?= -short
 test-clients: setup-clients build ## Compose, Ansible, Traefik and other clients; with SHORT= also against a plain engine
 	go -C test/clients tool -n github.com/skep/skep/test/clients/testcontainers >/dev/null
-	go -C test/clients tool -n github.com/docker/compose/v5/cmd >/dev/null
 	@cd test/clients && $(GOTEST) -count=1 -timeout 20m $(SHORT) .
 
 test-tools: setup-tests build ## skep ui in Chromium, and skep takeover
@@ -142,13 +149,15 @@ test-tools: setup-tests build ## skep ui in Chromium, and skep takeover
 test-chaos: setup-tests build ## five engines under faults that a seed draws; others with ARGS='-seed 7 -faults 300'
 	@$(GOTEST) -count=1 -timeout 10h ./test/chaos $(ARGS)
 
-# Without the main package, nothing is linked.
 ACTIONLINT = $(or $(SKEP_CONDA),/var/cache/skep/conda)/bin/actionlint
-check-release: setup-clients ## the release script, the client's builds for macOS and Windows, the workflow for GitHub
+check-release: setup-clients ## the release script, the client's code for macOS and Windows, the workflow for GitHub
 	@cd packaging && $(GOTEST) -count=1 .
-	GOOS=darwin GOARCH=arm64 go build ./internal/cli
-	GOOS=windows GOARCH=amd64 go build ./internal/cli
+	go run ./test/typecheck darwin/arm64 ./cmd/skep
+	go run ./test/typecheck windows/amd64 ./cmd/skep
 	@if [ -x "$(ACTIONLINT)" ]; then "$(ACTIONLINT)" .github/workflows/*; else echo "skipped: actionlint needs micromamba"; fi
+
+released: ## builds the first and the last release, from which tests upgrade
+	@for release in $$(sed -n '1p;$$p' test/upgrade/released.txt); do scripts/released.sh $$release || exit; done
 
 durations: ## of the packages and tests of the last run, slowest first
 	@go run ./test/durations bin/test-*.json
@@ -213,7 +222,7 @@ setup-journeys: ## also PostgreSQL and a registry
 setup-tests: ## also etcd, ZooKeeper, Chromium and the other programs that tests start
 	@scripts/setup.sh tests
 
-setup-clients: setup-tests ## also Ansible and, with micromamba, Traefik, OpenTofu, Consul, actionlint, restic and SeaweedFS
+setup-clients: setup-tests ## also Ansible and, with micromamba, Compose, Traefik, OpenTofu, Consul, actionlint, restic and SeaweedFS
 	@scripts/setup.sh clients
 	@scripts/setup.sh conda
 

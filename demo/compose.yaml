@@ -8,5 +8,5 @@ services:
 volumes:
   data:
 x-skep:
-  standby: 10s   # another machine gets a copy of the data this often
-  failover: auto # and takes over when the first one is lost
+  standby: 1s   # another machine gets a copy of the data this often
+  failover: 15s # and takes over when the first one has been silent for this long

@@ -92,7 +92,7 @@ tour_swarm() {
 	say "$home loses its power"
 	run skep lab --name "$NAME" crash "$home"
 	began=$SECONDS
-	echo "Nobody does anything. The standby waits about a minute, until the lease of $home has surely ended."
+	echo "Nobody does anything. The standby waits about 15 seconds, until the lease of $home has surely ended."
 	await "the failover" curl --max-time 3 "$site"
 
 	say "The site is back after $((SECONDS - began)) seconds, with its data"

@@ -94,7 +94,9 @@ if [ "$version" = 29 ]; then
 		cd "$new/module"
 		go mod init engine
 		go get -tool "$moby/cmd/dockerd@$moby_tag" "$moby/cmd/docker-proxy@$moby_tag"
-		go build -o ../programs -ldflags "-X $moby/dockerversion.Version=$moby_version" "$moby/cmd/dockerd" "$moby/cmd/docker-proxy"
+		# Without inlining, the compiler needs half the time.
+		go build -o ../programs -gcflags='all=-dwarf=false -l' -gcflags=std=-dwarf=false \
+			-ldflags "-w -X $moby/dockerversion.Version=$moby_version" "$moby/cmd/dockerd" "$moby/cmd/docker-proxy"
 	) >&2
 	if command -v micromamba >/dev/null; then
 		micromamba create --yes --quiet --prefix "$new/conda" --override-channels --channel conda-forge docker-cli=29 >&2

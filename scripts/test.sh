@@ -13,9 +13,11 @@ if [ -z "${DOCKERD:-}" ] && [ "${ENGINE:-system}" != system ]; then
 	export DOCKERD
 fi
 mkdir -p "$root/bin"
-gotestsum=$(go -C "$root" tool -n gotestsum)
+# The race detector needs another toolchain and cgo. These two tools do not, and would be compiled again.
+plain_go() { env -u GOTOOLCHAIN CGO_ENABLED=0 go -C "$root" "$@"; }
+gotestsum=$(plain_go tool -n gotestsum)
 status=0
 # `make check` runs vet.
 "$gotestsum" --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$events" -- -vet=off "$@" || status=$?
-go -C "$root" run ./test/skipped <"$events"
+plain_go run ./test/skipped <"$events"
 exit $status

@@ -103,7 +103,8 @@ func (b *bench) measure(ctx context.Context, e event, candidates []*labswarm.Nod
 	if err := b.Customer.Await(ctx, 1); err != nil {
 		return nil, err
 	}
-	outage, safeUntil := b.Customer.Outage(began), time.Now()
+	outage := b.Customer.Outage(began)
+	safeUntil := time.Now()
 	if e.mayLose && victim == before.Home {
 		safeUntil = before.Copied
 	}

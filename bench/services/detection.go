@@ -47,7 +47,8 @@ func (d *detection) run(ctx context.Context, s *labswarm.Swarm) error {
 	for _, h := range []heartbeat{{skep, ""}, {skep, "6s"}, {docker, ""}} {
 		t := &turn{bench: &d.bench, system: h.system}
 		cells, err := d.measure(ctx, t, h.period)
-		if err := errors.Join(err, t.close()); err != nil {
+		closeErr := t.close() // even after a failure
+		if err := errors.Join(err, closeErr); err != nil {
 			return fmt.Errorf("%s: %w", h.system.title(), err)
 		}
 		table.Rowf("%s | %s | %s", h.system.title(), cmp.Or(h.period, "default"), cells)
@@ -131,10 +132,16 @@ func (d *detection) cutNetwork(ctx context.Context, machine string) (int, error)
 	if err != nil {
 		return 0, err
 	}
-	if err := errors.Join(d.swarm.Lab.Cut(ctx, machine), backoff.Sleep(ctx, d.cutTime)); err != nil {
+	if err := d.swarm.Lab.Cut(ctx, machine); err != nil {
 		return 0, err
 	}
-	if err := errors.Join(d.swarm.Lab.Reconnect(ctx, machine), backoff.Sleep(ctx, reconnectTime)); err != nil {
+	if err := backoff.Sleep(ctx, d.cutTime); err != nil {
+		return 0, err
+	}
+	if err := d.swarm.Lab.Reconnect(ctx, machine); err != nil {
+		return 0, err
+	}
+	if err := backoff.Sleep(ctx, reconnectTime); err != nil {
 		return 0, err
 	}
 	after, err := d.swarm.Manager().TaskList(ctx, client.TaskListOptions{})

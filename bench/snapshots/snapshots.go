@@ -77,7 +77,8 @@ func (t *trial) run(ctx context.Context, files int) error {
 	var peak int64
 	for _, n := range t.swarm.Nodes {
 		usage, err := labswarm.Usage(n.API)
-		peak, t.err = max(peak, usage.PeakMemory), errors.Join(t.err, err)
+		t.err = errors.Join(t.err, err)
+		peak = max(peak, usage.PeakMemory)
 	}
 	if t.err != nil {
 		return t.err

@@ -46,7 +46,10 @@ func (o *options) withDatabase(ctx context.Context, d disk, use func(*database) 
 	cfg := labswarm.Config{Managers: 1, Workers: 2, Hello: true}
 	return labswarm.Run(ctx, o.env, cfg, func(ctx context.Context, s *labswarm.Swarm) error {
 		db := &database{options: o, swarm: s, home: s.Nodes[1], bin: filepath.Dir(found[len(found)-1])}
-		if err := errors.Join(db.mount(ctx, db.home, d, "volumes"), db.mount(ctx, s.Nodes[2], d, "skep-standby")); err != nil {
+		if err := db.mount(ctx, db.home, d, "volumes"); err != nil {
+			return err
+		}
+		if err := db.mount(ctx, s.Nodes[2], d, "skep-standby"); err != nil {
 			return err
 		}
 		if err := db.start(ctx); err != nil {
@@ -131,13 +134,17 @@ func (db *database) startLoad(rate int) (*process.Process, error) {
 func (db *database) awaitTransaction(ctx context.Context, id int) (newest int, err error) {
 	err = scenario.Poll(ctx, 250*time.Millisecond, time.Hour, func(ctx context.Context) error {
 		out, err := db.client(ctx, "psql", "-XAtc", "select pg_snapshot_xmax(pg_current_snapshot())")
-		if err == nil {
-			newest, err = strconv.Atoi(out)
+		if err != nil {
+			return err
 		}
-		if err == nil && newest < id {
-			err = fmt.Errorf("the newest transaction is %d, want %d", newest, id)
+		newest, err = strconv.Atoi(out)
+		if err != nil {
+			return err
 		}
-		return err
+		if newest < id {
+			return fmt.Errorf("the newest transaction is %d, want %d", newest, id)
+		}
+		return nil
 	})
 	return newest, err
 }

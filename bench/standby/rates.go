@@ -2,7 +2,6 @@ package standby
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -32,7 +31,10 @@ func (o *options) measureRates(ctx context.Context) error {
 				return err
 			}
 			interval := max(o.rateTime/2, time.Second)
-			if err := errors.Join(db.checkpoint(ctx), db.setInterval(ctx, interval)); err != nil {
+			if err := db.checkpoint(ctx); err != nil {
+				return err
+			}
+			if err := db.setInterval(ctx, interval); err != nil {
 				return err
 			}
 			return db.printRate(ctx, table, fmt.Sprint("the same, aged, with a round every ", interval))

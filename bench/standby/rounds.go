@@ -2,7 +2,6 @@ package standby
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -84,10 +83,16 @@ func (c *comparison) measureOthers(ctx context.Context) error {
 		return c.printRow(name, rounds), nil
 	}
 	err := c.mount(ctx, c.home, disk{c.fileSystem, true}, "others")
-	if err == nil && c.fileSystem == "btrfs" {
-		c.btrfs, err = measure("btrfs send", btrfsScript)
+	if err != nil {
+		return err
 	}
-	if err == nil && c.rsync {
+	if c.fileSystem == "btrfs" {
+		c.btrfs, err = measure("btrfs send", btrfsScript)
+		if err != nil {
+			return err
+		}
+	}
+	if c.rsync {
 		_, err = measure("rsync", rsyncScript)
 	}
 	return err
@@ -100,8 +105,10 @@ func (c *comparison) series(ctx context.Context, tools []tool) (rounds []round, 
 		return nil, err
 	}
 	previous, err := c.awaitTransaction(ctx, 0)
-	_, roundErr := tools[0](ctx)
-	if err := errors.Join(err, roundErr); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if _, err := tools[0](ctx); err != nil {
 		return nil, err
 	}
 	for _, makeRound := range tools {
@@ -113,7 +120,8 @@ func (c *comparison) series(ctx context.Context, tools []tool) (rounds []round, 
 		if err != nil {
 			return nil, err
 		}
-		r.transactions, previous = newest-previous, newest
+		r.transactions = newest - previous
+		previous = newest
 		rounds = append(rounds, r)
 	}
 	return rounds, nil

@@ -26,8 +26,11 @@ type tool func(context.Context) (round, error)
 // skepRound counts all traffic of the home as sent, in both directions.
 func (db *database) skepRound(ctx context.Context) (round, error) {
 	last, err := db.awaitRound(ctx, time.Time{})
-	before, countErr := db.skepCounters(ctx)
-	if err := errors.Join(err, countErr); err != nil {
+	if err != nil {
+		return round{}, err
+	}
+	before, err := db.skepCounters(ctx)
+	if err != nil {
 		return round{}, err
 	}
 	// With this interval, one round is due now, and the next one much later.
@@ -36,12 +39,18 @@ func (db *database) skepRound(ctx context.Context) (round, error) {
 		return round{}, err
 	}
 	standby, err := db.awaitRound(ctx, began)
-	after, countErr := db.skepCounters(ctx)
+	if err != nil {
+		return round{}, err
+	}
+	after, err := db.skepCounters(ctx)
+	if err != nil {
+		return round{}, err
+	}
 	r := round{
 		frozen: standby.Frozen, took: standby.Took,
 		sent: after.sent - before.sent, read: after.read - before.read, diskRead: after.diskRead - before.diskRead,
 	}
-	return r, errors.Join(err, countErr, db.setInterval(ctx, never))
+	return r, db.setInterval(ctx, never)
 }
 
 // skepCounters returns the home's totals so far.

@@ -21,6 +21,7 @@ import (
 	"github.com/skep/skep/bench/managers"
 	"github.com/skep/skep/bench/network"
 	"github.com/skep/skep/bench/oneapi"
+	"github.com/skep/skep/bench/recovery"
 	"github.com/skep/skep/bench/relay"
 	"github.com/skep/skep/bench/scenario"
 	"github.com/skep/skep/bench/services"
@@ -49,6 +50,7 @@ func commands() []command {
 		{"volumes", volumes.New, "skep volume move, beside tar"},
 		{"copies", copies.New, "the freeze of a standby beside rsync, and the downtime of a move"},
 		{"standby", standby.New, "the standby of a busy PostgreSQL, beside btrfs send and rsync"},
+		{"recovery", recovery.New, "a failover after 15 seconds with a sync each second, beside Patroni"},
 		{"failover", failover.New, "the outage and the lost writes when machines lose their power"},
 		{"snapshots", snapshots.New, "saving and restoring a stack, beside restic alone"},
 		{"network", network.New, "paths to a container, and what networks cost a node"},

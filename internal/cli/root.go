@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,10 +60,17 @@ func Run(ctx context.Context, args []string, streams Streams) int {
 	// up to the end of the hook is a usage error. A command marks those that it finds later with command.Usagef.
 	isAccepted := false
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
-		_, err := command.LogLevel(cmd)
-		err = cmp.Or(err, cmd.ValidateRequiredFlags(), cmd.ValidateFlagGroups())
-		isAccepted = err == nil
-		return err
+		if _, err := command.LogLevel(cmd); err != nil {
+			return err
+		}
+		if err := cmd.ValidateRequiredFlags(); err != nil {
+			return err
+		}
+		if err := cmd.ValidateFlagGroups(); err != nil {
+			return err
+		}
+		isAccepted = true
+		return nil
 	}
 	cmd, err := root.ExecuteContextC(ctx)
 	status := report(streams.Err, err)

@@ -31,7 +31,8 @@ func useSnapshots(t *testing.T, bodies map[string]string) (sent func() string) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			fmt.Fprintf(&log, "%s %s %s\n", r.Method, r.URL.Path, body)
 		}
-		name, answer := path.Base(r.URL.Path), "null"
+		name := path.Base(r.URL.Path)
+		answer := "null"
 		if path.Dir(r.URL.Path) == "/skep/snapshots" {
 			answer = `{"Done":true}`
 		}

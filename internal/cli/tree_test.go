@@ -109,7 +109,8 @@ func TestStackCommands_nameTheirStackAlike(t *testing.T) {
 			named["-f b.yaml"] = "stack blog"
 		}
 		if strings.HasSuffix(cmd.Use, "[STACK]") {
-			named["wiki"], named["-p shop wiki"] = "stack wiki", "both shop and wiki"
+			named["wiki"] = "stack wiki"
+			named["-p shop wiki"] = "both shop and wiki"
 		}
 		for flags, want := range named {
 			if _, out, errs := skep(line + " " + flags + args); !strings.Contains(out+errs, want) {

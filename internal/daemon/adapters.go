@@ -3,6 +3,7 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"net/http"
 	"net/netip"
 	"time"
 
@@ -10,26 +11,30 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/multiengine"
+	"github.com/skep/skep/internal/multiengine/router"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/network"
 	"github.com/skep/skep/internal/swarm/network/ingress"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/ops/swarmengine"
 )
 
 type describeFunc = func(context.Context) (*swarmv1.NodeDescription, error)
 
 // plugins returns what the managers need to know of the daemon's components: the labels that they support, a disk
-// that is nearly full, and the published ports that other programs use.
+// that is nearly full or broken, and the published ports that other programs use.
 func (d *nodeDaemon) plugins() []*swarmv1.PluginDescription {
 	all := extension.Capabilities{
 		Publish: true, Compose: true, ReadSocket: true, History: true, OneOffs: true, Held: true, StackData: true, Leases: true,
-		TmpfsOwner: true, PrivateRecords: true,
+		TmpfsOwner: true, PrivateRecords: true, LeaseReports: true,
 	}.Plugins()
 	if disk := d.diskStatus().Disk; disk != extension.DiskOK {
 		all = append(all, disk.Plugin())
 	}
+	all = append(all, d.leases.Plugins()...)
 	for _, c := range d.ports.Conflicts() {
 		all = append(all, c.Plugin())
 	}
@@ -84,6 +89,17 @@ func (k *kernelPorts) forgetClosed(ctx context.Context, targets []netip.AddrPort
 		return nil
 	}
 	return k.plane.ForgetClosed(ctx, targets)
+}
+
+// enginesAPI is the Docker API of the engines of all nodes. It implements engineproxy.SwarmEngine.
+type enginesAPI struct {
+	*swarmengine.Engine
+	http.Handler
+}
+
+func newEnginesAPI(engines *swarmengine.Engine, options dockerapi.Options) enginesAPI {
+	options.APIVersion = engines.APIVersion
+	return enginesAPI{engines, dockerapi.Routes(options, router.All(engines.Cluster())...)}
 }
 
 // clusterCounts adapts a cluster to metrics.Source.

@@ -23,21 +23,19 @@ import (
 	"github.com/skep/skep/internal/lib/gcpace"
 	"github.com/skep/skep/internal/lib/memtrim"
 	"github.com/skep/skep/internal/lib/version"
+	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/engineinfo"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker"
 	"github.com/skep/skep/internal/swarm/agent/freezer"
 	"github.com/skep/skep/internal/swarm/agent/imagegc"
 	"github.com/skep/skep/internal/swarm/agent/lease"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
-	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/api/drainapi"
 	"github.com/skep/skep/internal/swarm/api/engineproxy"
-	"github.com/skep/skep/internal/swarm/api/notify"
-	"github.com/skep/skep/internal/swarm/api/notify/receiver"
 	"github.com/skep/skep/internal/swarm/api/readsocket"
 	"github.com/skep/skep/internal/swarm/api/runapi"
 	"github.com/skep/skep/internal/swarm/api/snapshotapi"
-	"github.com/skep/skep/internal/swarm/api/swarmengine"
+	"github.com/skep/skep/internal/swarm/api/userapi"
 	"github.com/skep/skep/internal/swarm/api/volumefiles"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/model/finding"
@@ -45,6 +43,11 @@ import (
 	"github.com/skep/skep/internal/swarm/network/hostnet"
 	"github.com/skep/skep/internal/swarm/network/ingress"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/ops/doctor"
+	"github.com/skep/skep/internal/swarm/ops/notify"
+	"github.com/skep/skep/internal/swarm/ops/notify/receiver"
+	"github.com/skep/skep/internal/swarm/ops/snapshots"
+	"github.com/skep/skep/internal/swarm/ops/swarmengine"
 	"github.com/skep/skep/internal/swarm/transport/rpc/tunnel"
 )
 
@@ -146,7 +149,7 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	d.describer = describer
 	return d.run(ctx, server, d.withImageGC(node.Components{
 		Describe:           withPlugins(describer.Describe, d.plugins),
-		DescriptionChanged: d.ports.ConflictsChanged(), PortConflicts: d.portConflicts,
+		DescriptionChanged: d.descriptionChanged, PortConflicts: d.portConflicts,
 		Executor: d.executor, Leases: d.leases, Networks: d.networks, Subnets: hostnet.Subnets,
 		EngineAPI: d.engineAPI(), Engines: d.engines, Audit: records, ResolveImage: d.handler.Images().ResolveAwaited,
 	}))
@@ -176,7 +179,7 @@ type nodeDaemon struct {
 	journal    *faultlog.Journal
 	volumes    *volumecopy.Server
 	leases     *lease.Keeper
-	snapshots  *snapshotapi.Server
+	snapshots  *snapshots.Controller
 	users      *userEndpoints
 	ownManager *tunnel.Listener // accepts only this node's own manager
 	handler    *engineproxy.Proxy
@@ -189,6 +192,8 @@ type nodeDaemon struct {
 	readHandler *engineproxy.Proxy
 	readNode    *readsocket.Node
 	describer   *engineinfo.Describer
+	// descriptionChanged is notified when the managers need a new result of plugins at once.
+	descriptionChanged wake.Signal
 }
 
 // assemble creates each component from those before it. The node comes first, and gets the others
@@ -198,6 +203,7 @@ func assemble(
 ) (_ *nodeDaemon, err error) {
 	cfg.Node.Findings = &finding.Set{Log: cfg.Logger}
 	d := &nodeDaemon{cfg: cfg, node: node.New(cfg.Node), ownManager: tunnel.NewListener(tunnel.ListenerConfig{})}
+	d.descriptionChanged = wake.New()
 	tasks := docker.Config{
 		Address: cfg.Engine, Dial: credentials.Dial, Files: filepath.Join(cfg.RunDir, "files"),
 		PreferLocal: cfg.PreferLocalImages, Bring: d.node.BringImage, Resolve: d.node.ResolveImage,
@@ -216,7 +222,7 @@ func assemble(
 		tasks.Pulling = d.images.Pulling
 	}
 	examiner := engineproxy.Doctor{Warnings: d.warnings}
-	d.ports, d.dataPlane = openNetworks(cfg, func(home, id string) bool { return d.leases.Vouches(home, id) })
+	d.ports, d.dataPlane = openNetworks(cfg, d.descriptionChanged, func(home, id string) bool { return d.leases.Vouches(home, id) })
 	tasks.GuardStart = func(ctx context.Context, t *swarmv1.Task, start func() error) error {
 		return d.leases.Start(ctx, t, start)
 	}
@@ -232,6 +238,8 @@ func assemble(
 	}
 	d.leases = lease.New(lease.Config{
 		Ask: d.node.Leases, Fences: d.executor, File: filepath.Join(cfg.RunDir, "leases"), Findings: cfg.Node.Findings,
+		VouchFile: filepath.Join(cfg.Node.Dir, "vouched.json"), DescriptionChanged: d.descriptionChanged.Notify,
+		Probe: func(ctx context.Context, volume string) error { return d.volumes.ProbeDisk(ctx, volume) },
 		AskWitness: func(ctx context.Context, nodeID, id string) bool {
 			return d.dataPlane != nil && d.dataPlane.AskWitness(ctx, nodeID, id)
 		},
@@ -241,38 +249,42 @@ func assemble(
 	}
 	d.engines, err = swarmengine.New(d.node, swarmengine.Config{
 		IncludesLocal: cfg.EngineAPI != engineproxy.None, Dial: credentials.Dial,
-		Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, Options: options, Logger: cfg.Logger,
+		Strategy: cfg.Node.Strategy, NodeNames: cfg.NodeNames, Audit: options.Audit.Log, Logger: cfg.Logger,
 		DialOwn: d.ownManager.DialLocal, RunHere: cfg.RunHere,
 	})
 	if err != nil {
 		return nil, err
 	}
-	d.snapshots = snapshotapi.New(snapshotapi.Config{
+	previews := scheduler.Config{
+		Others: d.engines.Reservations(), Images: d.engines.Volumes(), Strategy: cfg.Node.Strategy, Volumes: cfg.Node.Volumes,
+	}
+	d.snapshots = snapshots.New(snapshots.Config{
 		Node: d.node, Engines: d.engines, ControlSocket: cfg.Node.ControlSocket, Logger: cfg.Logger,
+		Control: userapi.Node{Node: d.node, Engines: d.engines}.Control, Scheduler: scheduler.New(previews),
 		RunDir: filepath.Join(cfg.RunDir, "restic"), CacheDir: filepath.Join(cfg.Node.Dir, "restic-cache"),
 	})
 	d.volumes, err = volumecopy.NewServer(volumecopy.Config{
 		Address: cfg.Engine, Dial: credentials.Dial, Writable: cfg.EngineAPI == engineproxy.Full,
-		Freezer: containers, RunDir: cfg.RunDir, PullImage: d.executor.PullImage, ReadLeases: d.leases.Read, Logger: cfg.Logger,
+		Freezer: containers, RunDir: cfg.RunDir, PullImage: d.executor.PullImage, ReadLeases: d.leases.Report, Logger: cfg.Logger,
 		CheckRepository: d.snapshots.CheckRepository,
 	})
 	if err != nil {
 		return nil, err
 	}
 	examiner.Dial = d.engines.DialNode
-	d.doctor = d.newDoctor(describer)
+	d.doctor = d.newDoctor(describer, scheduler.New(previews))
 	examiner.Report = func(ctx context.Context, _ bool) any { return d.doctor.Examine(ctx) }
 	examiner.Facts = func(ctx context.Context, quick bool) any { return d.doctor.NodeFacts(ctx, quick) }
-	previews := scheduler.Config{Others: d.engines.Reservations(), Strategy: cfg.Node.Strategy, Volumes: cfg.Node.Volumes}
+	allEngines := newEnginesAPI(d.engines, options)
 	forUsers := engineproxy.Config{
-		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: d.engines,
+		Engine: cfg.Engine, TLS: credentials.Client(), Node: d.node, SwarmEngine: allEngines,
 		Networks: provide, Doctor: examiner, Volumes: d.volumes, Login: cfg.Login, Options: options, Logger: cfg.Logger,
 		Images: d.engines, PreferLocalImages: cfg.PreferLocalImages, UserEngines: d.engines,
 		CheckStart: d.executor.CheckStart, HoldThawed: containers.Hold, Managers: d.node,
 		Routers: []dockerapi.Router{
 			volumefiles.Router{Node: d.node, Engines: d.engines, Scheduler: scheduler.New(previews)},
 			runapi.Router{Node: d.node},
-			d.snapshots,
+			snapshotapi.Router{Snapshots: d.snapshots},
 			drainapi.Router{Node: d.node, Engines: d.engines.Volumes(), Settings: cfg.Node.Volumes, Scheduler: scheduler.New(previews)},
 		},
 	}
@@ -289,7 +301,7 @@ func assemble(
 	if err != nil {
 		return nil, err
 	}
-	forTasks.SwarmEngine, forTasks.OnlyAllEngines = d.engines, true
+	forTasks.SwarmEngine, forTasks.OnlyAllEngines = allEngines, true
 	d.clusterHandler, err = engineproxy.New(forTasks)
 	if err != nil {
 		return nil, err
@@ -300,12 +312,14 @@ func assemble(
 
 // openNetworks creates the ingress and the data plane. They refer to each other, so kernel is
 // completed afterwards. The data plane is nil if this machine cannot run overlay networks.
-func openNetworks(cfg DaemonConfig, vouches func(homeID, leaseID string) bool) (*ingress.Ingress, *network.DataPlane) {
+func openNetworks(
+	cfg DaemonConfig, descriptionChanged wake.Signal, vouches func(homeID, leaseID string) bool,
+) (*ingress.Ingress, *network.DataPlane) {
 	kernel := new(kernelPorts)
 	ports := ingress.New(ingress.Config{
 		AwaitTasks: kernel.awaitTasks, Forward: kernel.forward, Machine: network.Machine{},
-		ForgetClosed: kernel.forgetClosed,
-		File:         filepath.Join(cfg.Node.Dir, "ports.json"), Findings: cfg.Node.Findings, Logger: cfg.Logger,
+		ForgetClosed: kernel.forgetClosed, ConflictsChanged: descriptionChanged,
+		File: filepath.Join(cfg.Node.Dir, "ports.json"), Findings: cfg.Node.Findings, Logger: cfg.Logger,
 	})
 	if !strings.HasPrefix(cfg.Engine, "unix://") {
 		cfg.Logger.Warn("overlay networks are disabled on this node: its engine may be on another machine",
@@ -418,6 +432,10 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 	started()
 	answering.Go(func() { d.serveUsers(ctx, server) })
 	err := server.Serve(ctx, d.handler)
+	if err := d.leases.PrepareRestart(serving); err != nil {
+		d.cfg.Logger.Warn("the managers have not extended this node's leases; unless skep is back before they end, " +
+			"their tasks are cut off, and their standbys may take over")
+	}
 	if cause := context.Cause(ctx); err == nil && !errors.Is(cause, context.Canceled) {
 		return cause
 	}

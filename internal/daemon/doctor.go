@@ -16,14 +16,16 @@ import (
 	"github.com/skep/skep/internal/lib/restic"
 	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/swarm/agent/engineinfo"
-	"github.com/skep/skep/internal/swarm/api/doctor"
-	"github.com/skep/skep/internal/swarm/api/notify"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/scheduler"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/ops/doctor"
+	"github.com/skep/skep/internal/swarm/ops/notify"
 )
 
-func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer) *doctor.Doctor {
+func (d *nodeDaemon) newDoctor(describer *engineinfo.Describer, previews *scheduler.Scheduler) *doctor.Doctor {
 	cfg := doctor.Config{
+		Scheduler: previews, Engines: d.engines.Volumes(),
 		Volumes: d.cfg.Node.Volumes, SharedFlags: d.cfg.SharedFlags(),
 		Node: d.node, Version: version.Version, Findings: d.findings, Dirs: d.dirs, Logger: d.cfg.Logger,
 		Dial: new(net.Dialer).DialContext, HasRestic: restic.IsInstalled,
@@ -136,7 +138,7 @@ func (d *nodeDaemon) healthMetrics() metrics.Health {
 		LastBackup: d.node.LastBackup(), Faults: map[metrics.Fault]time.Time{},
 	}
 	if replica := d.node.Store(); replica != nil {
-		h.Snapshots = volumes.SnapshotOverview(replica.View())
+		h.Snapshots = stackdata.SnapshotOverview(replica.View())
 	}
 	for _, f := range d.doctor.Faults() {
 		h.Faults[metrics.Fault{Check: string(f.Check), Node: f.Node, Peer: f.Peer, Subject: f.Subject}] = f.Since

@@ -10,7 +10,7 @@ import (
 
 	"github.com/skep/skep/internal/daemon/apiserver"
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/swarm/api/users/authn"
+	"github.com/skep/skep/internal/swarm/api/authn"
 )
 
 // userEndpoints are the listeners of --user-listen and --user-socket. Unlike on all others, no client is an admin

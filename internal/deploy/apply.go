@@ -41,6 +41,7 @@ func (d *Deployment) apply(ctx context.Context) error {
 		return err
 	}
 	d.reportNewData(ctx)
+	d.awaitStandbys(ctx)
 	return d.withTimeout(ctx, d.removeObjects)
 }
 

@@ -33,7 +33,8 @@ func (r *rollout) createHeld(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("service %s: %w", s.Name, err)
 		}
-		s.Old, s.change = &made.Service, r.update
+		s.Old = &made.Service
+		s.change = r.update
 		delete(s.Spec.Labels, skeplabel.HeldLabel)
 	}
 	return nil

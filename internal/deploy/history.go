@@ -186,19 +186,24 @@ func PrepareRollback(ctx context.Context, cfg Config, name string, number int) (
 
 // Restore calls restore while no deploy of some stacks runs. It then records that in their histories, and waits for their
 // services. snapshots has the ID of a snapshot for each stack. cfg.Progress must be safe for concurrent use.
-func Restore(ctx context.Context, cfg Config, snapshots map[string]string, restore func(context.Context) error) error {
+//
+// If only some stacks fail, restore names these beside its error. The others are then awaited as usual.
+func Restore(ctx context.Context, cfg Config, snapshots map[string]string, restore func(context.Context) (failed []string, err error)) error {
 	var all []*Deployment
 	do := func(ctx context.Context) error {
-		if err := restore(ctx); err != nil {
+		failed, err := restore(ctx)
+		if err != nil && len(failed) == 0 {
 			return err
 		}
 		failures := make([]error, len(all))
 		var waits sync.WaitGroup
 		for i, d := range all {
-			waits.Go(func() { failures[i] = d.awaitRestored(ctx, snapshots[d.stack.Name]) })
+			if !slices.Contains(failed, d.stack.Name) {
+				waits.Go(func() { failures[i] = d.awaitRestored(ctx, snapshots[d.stack.Name]) })
+			}
 		}
 		waits.Wait()
-		return errors.Join(failures...)
+		return errors.Join(append(failures, err)...)
 	}
 	// All restores join the queues in the same order, so that two never wait for each other.
 	for _, name := range slices.Sorted(maps.Keys(snapshots)) {

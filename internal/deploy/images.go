@@ -10,13 +10,13 @@ import (
 	"github.com/skep/skep/internal/deploy/build"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
-	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 // findPublished finds the images that are taken in place of their builds. Compose builds only what it cannot pull. A
 // service keeps that choice, so that changed source is built again, and a registry's failure changes nothing.
 func (d *Deployment) findPublished(ctx context.Context, s *plan.State) (err error) {
-	s.Published, s.Images = map[string]bool{}, map[string]serviceimage.Check{}
+	s.Published, s.Images = map[string]bool{}, map[string]wire.ImageCheck{}
 	byImage := map[string][]types.ServiceConfig{}
 	for _, c := range d.project.Services {
 		byImage[c.Image] = append(byImage[c.Image], c)

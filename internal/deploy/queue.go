@@ -82,7 +82,8 @@ func (d *Deployment) awaitTurn(ctx context.Context, ticket string) error {
 		}
 		if awaited != shown {
 			d.printf("Waiting for %s", awaited)
-			shown, d.hasWaited = awaited, true
+			shown = awaited
+			d.hasWaited = true
 		}
 		if backoff.Sleep(ctx, renewInterval) != nil {
 			return fmt.Errorf("%w, waiting for %s", context.Cause(ctx), awaited)
@@ -117,7 +118,9 @@ func (d *Deployment) refreshPlan(ctx context.Context) error {
 		return err
 	}
 	shown := d.Plan
-	d.Plan, d.stack, d.state = fresh.Plan, fresh.stack, fresh.state
+	d.Plan = fresh.Plan
+	d.stack = fresh.stack
+	d.state = fresh.state
 	switch {
 	case isSamePlan(shown, d.Plan):
 		return nil

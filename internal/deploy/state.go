@@ -20,7 +20,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/backoff"
-	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 // read runs some of the functions below at the same time. Each writes fields of its own in the deployment's state.
@@ -165,7 +165,7 @@ func (d *Deployment) readImages(ctx context.Context, s *plan.State) error {
 	checks.SetLimit(maxRequests)
 	for name, want := range wanted {
 		checks.Go(func() (err error) {
-			var check serviceimage.Check
+			var check wire.ImageCheck
 			switch {
 			case want.Built:
 				check, err = d.checkBuild(ctx, name, users[name])
@@ -189,7 +189,7 @@ func (d *Deployment) readImages(ctx context.Context, s *plan.State) error {
 // is outdated if it is pinned to another ID than the image has, or if the image is built again and so gets a new ID.
 func (d *Deployment) checkBuild(
 	ctx context.Context, name string, users []swarm.Service,
-) (check serviceimage.Check, err error) {
+) (check wire.ImageCheck, err error) {
 	for end := time.Now().Add(d.silence); ; {
 		check.Found, err = d.hasImage(ctx, name)
 		if !errdefs.IsUnavailable(err) || time.Now().After(end) {
@@ -224,7 +224,7 @@ func (d *Deployment) hasImage(ctx context.Context, name string) (bool, error) {
 
 func (d *Deployment) checkImage(
 	ctx context.Context, name string, users []swarm.Service, onlyLocal bool,
-) (check serviceimage.Check, err error) {
+) (check wire.ImageCheck, err error) {
 	login, err := d.login(ctx, name)
 	if err != nil {
 		return check, err
@@ -235,7 +235,7 @@ func (d *Deployment) checkImage(
 // checkImageOfDocker does what checkImage does with Docker's own API, where a spec has the digest in its name.
 func (d *Deployment) checkImageOfDocker(
 	ctx context.Context, name string, users []swarm.Service,
-) (check serviceimage.Check, err error) {
+) (check wire.ImageCheck, err error) {
 	login, err := d.login(ctx, name)
 	if err != nil {
 		return check, err

@@ -62,5 +62,8 @@ func (c *Client) String() string { return c.Endpoint.String() }
 // Close closes the idle connections. The client can still be used.
 func (c *Client) Close() error {
 	c.shared.CloseIdleConnections()
-	return cmp.Or(c.Streams.Close(), c.Client.Close())
+	streamsErr := c.Streams.Close()
+	// The other client is closed even after a failure, or its connections would stay open.
+	clientErr := c.Client.Close()
+	return cmp.Or(streamsErr, clientErr)
 }

@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 // LogsOptions select lines of logs. Services have their full names. Since and Tail are as in Docker's API.
@@ -19,11 +19,11 @@ type LogsOptions struct {
 }
 
 // Logs returns the logs of stacks and services, merged by time.
-func (c *Client) Logs(ctx context.Context, o LogsOptions) (*Lines[swarmapi.LogLine], error) {
+func (c *Client) Logs(ctx context.Context, o LogsOptions) (*Lines[wire.LogLine], error) {
 	query := url.Values{
 		"stack": o.Stacks, "service": o.Services, "since": {o.Since}, "tail": {o.Tail}, "follow": {strconv.FormatBool(o.Follow)},
 	}
-	return linesOf[swarmapi.LogLine](c.open(ctx, get(swarmapi.LogsPath, query)))
+	return linesOf[wire.LogLine](c.open(ctx, get(wire.LogsPath, query)))
 }
 
 // CreateOneOff creates a one-off of a service, which exists as long as the stream of its events is open.

@@ -2,7 +2,6 @@ package skepclient
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -135,7 +134,10 @@ func (c *Client) send(ctx context.Context, transport *http.Transport, r request)
 	if err != nil {
 		// The other connections may be dead too. The error is unwrapped because its URL has no real host.
 		transport.CloseIdleConnections()
-		return response{}, fmt.Errorf("%s does not answer: %w", c, cmp.Or(errors.Unwrap(err), err))
+		if cause := errors.Unwrap(err); cause != nil {
+			err = cause
+		}
+		return response{}, fmt.Errorf("%s does not answer: %w", c, err)
 	}
 	if resp.StatusCode < http.StatusMultipleChoices {
 		return response{resp.Body, resp.Header}, nil

@@ -10,9 +10,8 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/skep/skep/internal/swarm/api/serviceimage"
-	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/model/history"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 // ServiceChange creates or updates a service, with the parameters of skep that Docker's client cannot send.
@@ -26,13 +25,14 @@ type ServiceChange struct {
 	Login, Rollback string
 	// ImageOfDeploy is the value of [history.ImageParameter], or 0.
 	ImageOfDeploy int
-	// KeepImage sets [serviceimage.KeepParameter], and KeepRun sets [history.KeepRunParameter].
+	// KeepImage sets [wire.KeepImageParameter], and KeepRun sets [history.KeepRunParameter].
 	KeepImage, KeepRun bool
 }
 
 // ChangeService creates or updates a service, and returns the manager's warnings.
 func (c *Client) ChangeService(ctx context.Context, change *ServiceChange) ([]string, error) {
-	path, query := "/services/create", url.Values{}
+	path := "/services/create"
+	query := url.Values{}
 	if change.ID != "" {
 		path = "/services/" + change.ID + "/update"
 		query.Set("version", change.Version.String())
@@ -44,7 +44,7 @@ func (c *Client) ChangeService(ctx context.Context, change *ServiceChange) ([]st
 		query.Set(history.ImageParameter, strconv.Itoa(change.ImageOfDeploy))
 	}
 	if change.KeepImage {
-		query.Set(serviceimage.KeepParameter, "1")
+		query.Set(wire.KeepImageParameter, "1")
 		query.Set("registryAuthFrom", string(swarm.RegistryAuthFromSpec))
 	}
 	if change.KeepRun {
@@ -66,8 +66,8 @@ func (c *Client) RemoveServiceKeepingRun(ctx context.Context, ref string) error 
 // onlyLocal, no registry is asked.
 func (c *Client) CheckImage(
 	ctx context.Context, name, login string, services []swarm.Service, onlyLocal bool,
-) (serviceimage.Check, error) {
-	r := get(serviceimage.CheckPath, url.Values{"name": {name}})
+) (wire.ImageCheck, error) {
+	r := get(wire.ImageCheckPath, url.Values{"name": {name}})
 	r.header = http.Header{registry.AuthHeader: {login}}
 	if onlyLocal {
 		r.query.Set("local", "1")
@@ -75,7 +75,7 @@ func (c *Client) CheckImage(
 	for _, s := range services {
 		r.query.Add("service", s.ID)
 	}
-	return call[serviceimage.Check](ctx, c, r)
+	return call[wire.ImageCheck](ctx, c, r)
 }
 
 // CopyImage copies an image to some nodes, or else to all. It returns a stream of Docker's progress messages.
@@ -85,6 +85,6 @@ func (c *Client) CopyImage(ctx context.Context, image string, to []string) (io.R
 
 // SecretHasData reports whether a secret has this content.
 func (c *Client) SecretHasData(ctx context.Context, id string, data []byte) (bool, error) {
-	answer, err := call[swarmapi.Comparison](ctx, c, post("/secrets/"+id+"/compare", nil, swarm.SecretSpec{Data: data}))
+	answer, err := call[wire.Comparison](ctx, c, post("/secrets/"+id+"/compare", nil, swarm.SecretSpec{Data: data}))
 	return answer.Same, err
 }

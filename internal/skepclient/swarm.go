@@ -13,13 +13,13 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/multiengine/info"
-	"github.com/skep/skep/internal/swarm/api/doctor"
-	"github.com/skep/skep/internal/swarm/api/notify/receiver"
-	"github.com/skep/skep/internal/swarm/api/swarmapi"
-	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/model/doctorreport"
+	"github.com/skep/skep/internal/swarm/model/drainstatus"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/netreport"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
-	"github.com/skep/skep/internal/swarm/network"
+	"github.com/skep/skep/internal/swarm/model/wire"
+	"github.com/skep/skep/internal/swarm/ops/notify/receiver"
 )
 
 // Identify pings the API. It returns the server's name and version, such as "skep 1.2", and its role in a swarm.
@@ -35,11 +35,11 @@ func (r response) server() string {
 }
 
 // WatchLine is a line of a watch. Its task has only the fields that lists need.
-type WatchLine = swarmapi.WatchLine[extension.Task]
+type WatchLine = wire.WatchLine[extension.Task]
 
 // Watch returns a stream with all objects of the swarm and their changes, and the manager's name and version.
 func (c *Client) Watch(ctx context.Context) (_ *Lines[WatchLine], server string, _ error) {
-	resp, err := c.open(ctx, get(swarmapi.WatchPath, nil))
+	resp, err := c.open(ctx, get(wire.WatchPath, nil))
 	lines, err := linesOf[WatchLine](resp, err)
 	return lines, resp.server(), err
 }
@@ -50,8 +50,8 @@ func (c *Client) Engines(ctx context.Context) ([]info.EngineSummary, error) {
 }
 
 // Doctor returns the report of skep doctor.
-func (c *Client) Doctor(ctx context.Context) (doctor.Report, error) {
-	report, err := call[doctor.Report](ctx, c, get(doctor.ReportPath, nil))
+func (c *Client) Doctor(ctx context.Context) (doctorreport.Report, error) {
+	report, err := call[doctorreport.Report](ctx, c, get(doctorreport.Path, nil))
 	if err == nil && len(report.Nodes) == 0 { // any JSON object would pass as a report without faults
 		err = errors.New("the report has no nodes")
 	}
@@ -59,7 +59,7 @@ func (c *Client) Doctor(ctx context.Context) (doctor.Report, error) {
 }
 
 // NetworkReport examines the networks of a node, or else those of the server. With mend, it also repairs them.
-func (c *Client) NetworkReport(ctx context.Context, node string, mend bool) (network.Report, error) {
+func (c *Client) NetworkReport(ctx context.Context, node string, mend bool) (netreport.Report, error) {
 	query := url.Values{}
 	if node != "" {
 		query.Set("node", node)
@@ -67,17 +67,17 @@ func (c *Client) NetworkReport(ctx context.Context, node string, mend bool) (net
 	if mend {
 		query.Set("mend", "1")
 		// Earlier releases lack the POST, and mend with the GET.
-		if report, err := call[network.Report](ctx, c, post(doctor.NetworksPath, query, nil)); !errors.Is(err, ErrTooOld) {
+		if report, err := call[netreport.Report](ctx, c, post(netreport.Path, query, nil)); !errors.Is(err, ErrTooOld) {
 			return report, err
 		}
 	}
-	return call[network.Report](ctx, c, get(doctor.NetworksPath, query))
+	return call[netreport.Report](ctx, c, get(netreport.Path, query))
 }
 
 // PlanDrain returns what a drain of a node would do. The node is asked about its data.
-func (c *Client) PlanDrain(ctx context.Context, nodeID string, keepData bool) (drain.Status, error) {
+func (c *Client) PlanDrain(ctx context.Context, nodeID string, keepData bool) (drainstatus.Status, error) {
 	query := url.Values{"losses": {"true"}, "volumes": {strconv.FormatBool(!keepData)}}
-	return call[drain.Status](ctx, c, get(drain.Path+"/"+nodeID, query))
+	return call[drainstatus.Status](ctx, c, get(drainstatus.Path+"/"+nodeID, query))
 }
 
 // Drain begins the drain of a node. With keepData, no data moves. It fails if the node has changed since it was read.
@@ -88,29 +88,30 @@ func (c *Client) Drain(ctx context.Context, n swarm.Node, keepData bool) error {
 	if keepData {
 		labels[skeplabel.KeepData] = "true"
 	}
-	n.Spec.Availability, n.Spec.Labels = swarm.NodeAvailabilityDrain, labels
+	n.Spec.Availability = swarm.NodeAvailabilityDrain
+	n.Spec.Labels = labels
 	_, err := c.NodeUpdate(ctx, n.ID, client.NodeUpdateOptions{Version: n.Version, Spec: n.Spec})
 	return err
 }
 
 // DrainStatus returns how far the drain of a node has got.
-func (c *Client) DrainStatus(ctx context.Context, nodeID string) (drain.Status, error) {
-	return call[drain.Status](ctx, c, get(drain.Path+"/"+nodeID, nil))
+func (c *Client) DrainStatus(ctx context.Context, nodeID string) (drainstatus.Status, error) {
+	return call[drainstatus.Status](ctx, c, get(drainstatus.Path+"/"+nodeID, nil))
 }
 
 // DrainForShutdown ends all tasks of the server's own node, and waits for that.
 func (c *Client) DrainForShutdown(ctx context.Context) error {
-	return c.do(ctx, post(drain.Path, nil, nil))
+	return c.do(ctx, post(drainstatus.Path, nil, nil))
 }
 
 // Listen changes the addresses of the server's manager while it runs.
-func (c *Client) Listen(ctx context.Context, r swarmapi.ListenRequest) error {
+func (c *Client) Listen(ctx context.Context, r wire.ListenRequest) error {
 	return c.do(ctx, post("/swarm/listen", nil, r))
 }
 
 // Reconnect has the manager pass the managers' addresses to the nodes at addrs.
-func (c *Client) Reconnect(ctx context.Context, addrs []string) (swarmapi.Reconnected, error) {
-	return call[swarmapi.Reconnected](ctx, c, post("/swarm/reconnect", url.Values{"addr": addrs}, nil))
+func (c *Client) Reconnect(ctx context.Context, addrs []string) (wire.Reconnected, error) {
+	return call[wire.Reconnected](ctx, c, post("/swarm/reconnect", url.Values{"addr": addrs}, nil))
 }
 
 // Receivers returns the receivers of notifications, without their URLs.

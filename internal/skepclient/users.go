@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/api/users"
+	"github.com/skep/skep/internal/swarm/access/users"
 )
 
 // Self returns the user as which the manager knows this client.

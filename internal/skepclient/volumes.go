@@ -37,6 +37,12 @@ func (c *Client) UseVolume(ctx context.Context, name, node, stack string) (volum
 	return call[volumestatus.UseResponse](ctx, c, post(volumePath(name)+"/use", query, nil))
 }
 
+// UseOlderCopy makes a copy that has another name on a node the current one.
+func (c *Client) UseOlderCopy(ctx context.Context, name, node, older string) (volumestatus.Imported, error) {
+	query := url.Values{"node": {node}, "older": {older}}
+	return decode[volumestatus.Imported](c.open(ctx, post(volumePath(name)+volumestatus.UseOlderSuffix, query, nil)))
+}
+
 // GiveUpVolume lets the next task start with an empty volume.
 func (c *Client) GiveUpVolume(ctx context.Context, name string) error {
 	return c.do(ctx, post(volumePath(name)+"/give-up", nil, nil))
@@ -65,7 +71,7 @@ func (c *Client) StackVolumes(ctx context.Context, stack, node string, withUnuse
 }
 
 // FailOverStack calls FailOver for all lost data of a stack. It returns the standbys that it has used, also beside an
-// error, which names the data that is still lost. If no data is lost, it returns neither.
+// error, which names the data that is still lost. If no data is lost, it returns neither; see LeaveHomes.
 func (c *Client) FailOverStack(ctx context.Context, stack string) (used []volumestatus.Standby, err error) {
 	all, err := c.StackVolumes(ctx, stack, "", false)
 	var restored []string
@@ -78,9 +84,36 @@ func (c *Client) FailOverStack(ctx context.Context, stack string) (used []volume
 			err = errors.Join(err, fmt.Errorf("%s on %s is still lost: %w", v.Name, v.Home, failure))
 			continue
 		}
-		used, restored = append(used, standby), append(restored, standby.Volumes...)
+		used = append(used, standby)
+		restored = append(restored, standby.Volumes...)
 	}
 	return used, err
+}
+
+// LeaveHomes is FailOverStack for a stack that has lost no data. It calls FailOver for all data with a standby.
+func (c *Client) LeaveHomes(ctx context.Context, stack string) (used []volumestatus.Standby, _ error) {
+	all, err := c.Volumes(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	var taken []string
+	for _, v := range all {
+		if v.Stack != stack || !v.Standby.HasCopy() || slices.Contains(taken, v.Name) {
+			continue
+		}
+		standby, err := c.FailOver(ctx, v.Name)
+		if err != nil {
+			return used, fmt.Errorf("%s: %w", v.Name, err)
+		}
+		used = append(used, standby)
+		taken = append(taken, standby.Volumes...)
+	}
+	if len(used) == 0 {
+		return nil, nil
+	}
+	// The home may have been dead without counting as down yet. Its other data is lost by now.
+	more, err := c.FailOverStack(ctx, stack)
+	return append(used, more...), err
 }
 
 // ExportVolumes waits for a snapshot of some volumes, and returns a tar archive that the caller closes. node is optional.
@@ -104,7 +137,8 @@ func (c *Client) ImportVolumes(
 	ctx context.Context, sources map[string]string, node string, archive io.Reader,
 ) (map[string]volumestatus.Imported, error) {
 	names := slices.Sorted(maps.Keys(sources))
-	path, query := volumePath(names[0])+volumestatus.ImportSuffix, url.Values{"node": {node}, "with": names[1:]}
+	path := volumePath(names[0]) + volumestatus.ImportSuffix
+	query := url.Values{"node": {node}, "with": names[1:]}
 	for _, name := range names {
 		query.Add("from", sources[name])
 	}
@@ -119,7 +153,8 @@ func (c *Client) ImportVolumes(
 
 // SendFiles sends the files of a project to a volume; see [volumestatus.FilesSuffix].
 func (c *Client) SendFiles(ctx context.Context, name, node, stack string, tar io.Reader) (volumestatus.FilesResponse, error) {
-	path, query := volumePath(name)+volumestatus.FilesSuffix, url.Values{"stack": {stack}, "node": {node}}
+	path := volumePath(name) + volumestatus.FilesSuffix
+	query := url.Values{"stack": {stack}, "node": {node}}
 	return decode[volumestatus.FilesResponse](c.open(ctx, request{method: http.MethodPut, path: path, query: query, body: tar}))
 }
 

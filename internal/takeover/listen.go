@@ -9,13 +9,13 @@ import (
 	api "github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/skepclient"
-	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 // listen moves the manager of this machine's skep to another port while it runs. An engine learns addresses only in
 // a session, and has none for some seconds after its demotion. So OtherPort stays open for a while.
 func (v *view) listen(ctx context.Context, port string) error {
-	request := swarmapi.ListenRequest{ListenAddr: net.JoinHostPort("0.0.0.0", port)}
+	request := wire.ListenRequest{ListenAddr: net.JoinHostPort("0.0.0.0", port)}
 	if other := v.takeover.OtherPort; port != other {
 		request.TemporaryAddr = net.JoinHostPort("0.0.0.0", other)
 	}
@@ -35,7 +35,7 @@ func (v *view) engineLacksAddress() bool {
 // reopenOtherPort lets this machine's engine connect to the address that it knows. It always returns an error, so
 // that the loop repeats it for a limited time, or until the engine has learned the final address.
 func (v *view) reopenOtherPort(ctx context.Context) error {
-	err := skepclient.New(v.takeover.skep).Listen(ctx, swarmapi.ListenRequest{TemporaryAddr: net.JoinHostPort("0.0.0.0", v.takeover.OtherPort)})
+	err := skepclient.New(v.takeover.skep).Listen(ctx, wire.ListenRequest{TemporaryAddr: net.JoinHostPort("0.0.0.0", v.takeover.OtherPort)})
 	if err != nil {
 		return fmt.Errorf("open port %s for this machine's engine: %w", v.takeover.OtherPort, err)
 	}

@@ -56,6 +56,15 @@ groups:
           description: "The loss of its disk would lose more data than the label skep.standby allows."
           runbook: '"skep volume ls" on a manager says why.'
 
+      - alert: SkepStackWouldStayDown
+        expr: max by (job, stack, service, node) (swarm_forecast_stays_down{failover="auto"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.stack }}{{ $labels.service }} would stay down without {{ $labels.node }}"
+          description: "It asks for an automatic failover, and would not come back by itself."
+          runbook: '"skep doctor" says why.'
+
       - alert: SkepBackupIsOld
         expr: time() - max by (job) (skep_last_backup_timestamp_seconds) > 7 * 86400
         for: 5m

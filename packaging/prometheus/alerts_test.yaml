@@ -71,6 +71,21 @@ tests:
               description: The loss of all managers would lose the services, secrets and users that are newer.
               runbook: 'Run "skep snapshot create". Without snapshots, see "journalctl -u skep-backup" on the managers.'
 
+  - name: stacks that would stay down
+    interval: 1m
+    input_series:
+      - {series: 'swarm_forecast_stays_down{job="a", stack="shop", node="n2", cause="image", failover="auto"}', values: "1x17"}
+      - {series: 'swarm_forecast_stays_down{job="a", stack="blog", node="n2", cause="no-failover", failover="manual"}', values: "1x17"}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: SkepStackWouldStayDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: a, stack: shop, node: n2}
+            exp_annotations:
+              summary: shop would stay down without n2
+              description: It asks for an automatic failover, and would not come back by itself.
+              runbook: '"skep doctor" says why.'
+
   - name: replicas that wait for a node, and for the choice of a copy
     interval: 1m
     input_series:

@@ -9,6 +9,9 @@
 // A second stack, the ledger, has failover: auto. It must never have two writers, and may lose only what is newer than
 // its copy, in a failover that skep doctor tells of. Few faults outlast a lease, unless -failovers is set.
 //
+// TestForecast_comesTrue has a swarm of its own. It reads what skep says about the loss of a machine, breaks that machine's
+// disk or cuts its power, and compares.
+//
 //	go test -timeout 3h ./test/chaos -v -seed 7 -faults 300
 //
 // A seed fixes what is drawn, but not the timing of the engines. A power cut in the lab keeps the page cache,

@@ -24,8 +24,9 @@ import (
 
 // These are as in testdata/ledger.yaml.
 const (
-	ledgerService, ledgerVolume = "ledger_book", "ledger_entries"
-	ledgerPort                  = 8081
+	ledgerService = "ledger_book"
+	ledgerVolume  = "ledger_entries"
+	ledgerPort    = 8081
 )
 
 // ledger has the clients of the stack with failover: auto. Each machine has one that writes to that machine's own port, so
@@ -72,7 +73,8 @@ func (l *ledger) write(t *testing.T, m *machine) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.acknowledged[entry], l.newest = time.Now(), max(l.newest, started)
+	l.acknowledged[entry] = time.Now()
+	l.newest = max(l.newest, started)
 	return nil
 }
 
@@ -103,7 +105,8 @@ func (s *swarm) checkLedger(t *testing.T) error {
 		}
 	}
 	l.forget(lost)
-	l.home, l.copied = home, v.Standby.Time
+	l.home = home
+	l.copied = v.Standby.Time
 	return s.removeGivenUp(t, r)
 }
 

@@ -20,6 +20,8 @@ type client struct {
 	name string
 	// needs is a command that builds the client or checks that it is installed.
 	needs string
+	// conda is the client's program in $CONDA, if it is from conda-forge.
+	conda string
 	// swarm is set for clients of services: they are skipped for endpoints
 	// without a swarm.
 	swarm bool
@@ -42,7 +44,8 @@ const (
 var clients = []client{
 	{
 		name:  "Compose 5",
-		needs: tool("compose", "github.com/docker/compose/v5/cmd"),
+		needs: linkCompose,
+		conda: "bin/docker-compose",
 		steps: append(compose("compose"),
 			step{"update", `GREETING=two compose up -d && compose exec -T web tiny env`, `GREETING=two\n`},
 			step{"keep the volume", `compose exec -T web tiny cat /data/kept`, `one\n`},
@@ -133,6 +136,9 @@ var clients = []client{
 	},
 }
 
+// linkCompose is a command that makes Compose 5 available as compose. The name docker-compose belongs to version 1.29.
+const linkCompose = `"$CONDA/bin/docker-compose" version && mkdir -p "$BIN" && ln -sf "$CONDA/bin/docker-compose" "$BIN/compose"`
+
 // tool returns a command that builds one of the module's tools under a separate
 // name. Go caches the result.
 func tool(name, pkg string) string {
@@ -180,6 +186,9 @@ func TestClients(t *testing.T) {
 					continue
 				}
 				t.Run(c.name, func(t *testing.T) {
+					if c.conda != "" {
+						needsConda(t, c.conda)
+					}
 					if why := missing[c.name]; why != "" && os.Getenv("SKEP_TEST_STRICT") == "1" {
 						t.Fatal(why)
 					} else if why != "" {

@@ -32,8 +32,9 @@ var differences = map[string]string{
 // TestDeploy_makesTheContainersOfCompose gives the projects in testdata/published to skep deploy on n1, and to
 // Compose 5 on n2.
 func TestDeploy_makesTheContainersOfCompose(t *testing.T) {
+	needsConda(t, "bin/docker-compose")
 	l := useLab(t)
-	l.ok(t, "", tool("compose", "github.com/docker/compose/v5/cmd"))
+	l.ok(t, "", linkCompose)
 	host := l.start(t, "n1", "deploy", "daemon", "--state-dir", filepath.Join(l.dir, "deploy"))
 	l.ok(t, host, "docker swarm init --advertise-addr eth0")
 	root := t.TempDir()

@@ -6,8 +6,9 @@
 // skipped: its results change only with the clients.
 //
 // TestPlatforms runs Traefik, OpenTofu and replays of two installers on such a
-// swarm, and TestConsul uses a real Consul for `skep manage`. Their programs are
-// from conda-forge (`scripts/setup.sh conda`); without them they are skipped.
+// swarm, and TestConsul uses a real Consul for `skep manage`. Their programs and
+// Compose 5 are from conda-forge (`scripts/setup.sh conda`); without them the
+// tests are skipped.
 //
 // The package is a separate module, because only these tests need the clients'
 // dependencies. It runs skep and its lab as programs.

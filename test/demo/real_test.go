@@ -35,7 +35,7 @@ func TestDemo_bringsTheSiteBackWithItsDataAfterAPowerCut(t *testing.T) {
 		t.Fatal(err)
 	}
 	lost := find(t, out, `# (n\d) loses its power`)
-	checkOutput(t, out, "failover: auto", "The stack guestbook runs.", entries, "crash "+lost, "The site is back after", entries)
+	checkOutput(t, out, "failover: 15s", "The stack guestbook runs.", entries, "crash "+lost, "The site is back after", entries)
 
 	// The commands at the end of the output must work, and lead to the data on another machine.
 	s.env = append(s.env, "DOCKER_HOST="+find(t, out, `export DOCKER_HOST=(\S+)`))
@@ -71,7 +71,8 @@ func (s *demoUser) shell(script string) string {
 	var out []byte
 	labtest.Eventually(s.t, demoTimeout, func() (err error) {
 		cmd := exec.CommandContext(s.t.Context(), "sh", "-c", script)
-		cmd.Dir, cmd.Env = s.tree, s.env
+		cmd.Dir = s.tree
+		cmd.Env = s.env
 		out, err = cmd.Output()
 		return err
 	})

@@ -21,7 +21,8 @@ func setUpBlocks(t *testing.T) []block {
 
 // Each command of a pipe, a chain or a substitution counts.
 func TestTutorial_takesTwelveCommandsAndFewLines(t *testing.T) {
-	commands, lines := 0, 0
+	commands := 0
+	lines := 0
 	for _, b := range setUpBlocks(t) {
 		for _, s := range statements(t, "the tutorial", b.script()) {
 			commands += len(s.commands)

@@ -3,7 +3,6 @@
 package examples_test
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -50,7 +49,10 @@ func testPatroni(s swarm) {
 	acknowledged := s.acknowledged()
 	s.Eventually(func() error {
 		rows, err := s.Try(lab.Hub, psql(old, "SELECT id FROM orders"))
-		return cmp.Or(err, contains(rows, acknowledged))
+		if err != nil {
+			return err
+		}
+		return contains(rows, acknowledged)
 	})
 }
 

@@ -14,7 +14,8 @@ import (
 
 func testRouter(s swarm) {
 	s.need("curl")
-	traefik, caddy := programs.Conda(s.T, "traefik"), labtest.Program(s.T, "caddy")
+	traefik := programs.Conda(s.T, "traefik")
+	caddy := labtest.Program(s.T, "caddy")
 	defer s.explainFailure("router", "blog", "handbook")
 	s.standIn("traefik", traefik)
 	s.standIn("caddy", caddy)

@@ -1,6 +1,6 @@
 // Package failover tests the rules of docs/design/failover.md on three real managers, with the stack of package shop.
 //
-// Each case has to outlast a lease, so make ci runs only one. For all of them:
+// Each case has to outlast a lease, so make ci runs only one. For all of them, with failover: auto and with the shortest lease:
 //
-//	SKEP_TEST_LONG=1 go test -timeout 1h -v ./test/failover
+//	SKEP_TEST_LONG=1 go test -timeout 2h -v ./test/failover
 package failover

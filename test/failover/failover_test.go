@@ -25,10 +25,22 @@ import (
 
 func TestFailover_hasOneWriterAndKeepsWhatItGivesUp(t *testing.T) {
 	withSite(t, func(s *site) {
-		first, second := s.Home, s.Standby
+		first := s.Home
+		second := s.Standby
 		// This leaves only the first home for the next standby.
 		must(t, s.RetryDocker(s.ctx, "node", "update", "--availability", "drain", s.Third.Name))
 		clients := s.watchBothSides()
+
+		t.Log("with the shortest lease, skep on the home is stopped for longer than that")
+		s.shortenLease()
+		first.Skep().Stop()
+		time.Sleep(shortestLease + 5*time.Second)
+		must(t, clients.old["new connections"].Await(s.ctx, 1))
+		must(t, s.RestartSkep(s.ctx, first))
+		s.awaitShortLease()
+		if s.Home != first || len(clients.standby.Acks()) > 0 {
+			t.Fatal("the restart has caused a failover")
+		}
 
 		t.Log("skep dies on the home, which takes some more orders and is then cut off")
 		// Just after a round, the next one is furthest away. A skep that dies in a round leaves the tasks frozen for a while.
@@ -38,6 +50,7 @@ func TestFailover_hasOneWriterAndKeepsWhatItGivesUp(t *testing.T) {
 		must(t, s.Customer.Await(s.ctx, 3))
 		s.awaitSwitch(clients, all(s.cut(first), restart))
 		must(t, clients.checkOneWriter(t))
+		must(t, s.Deploy(s.ctx, "auto"))
 		lost := s.checkData(second, ready.Copied)
 		if len(lost) == 0 {
 			t.Fatal("the standby has orders that skep cannot have copied")
@@ -70,7 +83,8 @@ func TestDrain_goesOnAtTheStandbyAndLosesNothing(t *testing.T) {
 // file of an order.
 func (s *site) checkGivenUp(n *labswarm.Node, pattern string, order int) {
 	s.t.Helper()
-	exe, export := labtest.Binary(s.t), filepath.Join(s.t.TempDir(), "older.tar")
+	exe := labtest.Binary(s.t)
+	export := filepath.Join(s.t.TempDir(), "older.tar")
 	labtest.Eventually(s.t, waitLimit, func() error {
 		out, failed := s.Lab.Command(s.ctx, lab.Hub, exe, "doctor", "--json", "--host", n.API.DaemonHost()).Output()
 		var report struct{ Findings []finding.Finding }

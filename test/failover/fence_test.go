@@ -23,7 +23,7 @@ func TestFence_theOldDatabaseAcknowledgesNothingAfterTheNewOne(t *testing.T) {
 		"skep stopped": func(s *site) func() { return s.suspendSkep(s.Home) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withSite(t, func(s *site) {
+			withEachLease(t, func(t *testing.T, s *site) {
 				clients := s.watchBothSides()
 				s.awaitSwitch(clients, begin(s))
 				must(t, clients.checkOneWriter(t))
@@ -37,14 +37,15 @@ func TestFence_theOldDatabaseAcknowledgesNothingAfterTheNewOne(t *testing.T) {
 // The home can still reach the leader through the third manager, so a switch is allowed but not required.
 func TestFence_aCutFromOnlyTheLeaderLeavesOneWriter(t *testing.T) {
 	longtest.Only(t)
-	withSite(t, func(s *site) {
+	withEachLease(t, func(t *testing.T, s *site) {
 		for s.Leader == s.Home {
 			must(t, s.RestartSkep(s.ctx, s.Home))
 			s.awaitReady()
 		}
-		clients, began := s.watchBothSides(), time.Now()
+		clients := s.watchBothSides()
+		began := time.Now()
 		end := s.drop(s.Home, "ip saddr "+s.Leader.Addr.String(), "ip daddr "+s.Leader.Addr.String())
-		time.Sleep(pastLease)
+		time.Sleep(s.pastLease)
 		must(t, s.Customer.Await(s.ctx, 10))
 		t.Logf("the outage has lasted %s", s.Customer.Outage(began))
 		end()
@@ -58,7 +59,7 @@ func TestFence_aCutFromOnlyTheLeaderLeavesOneWriter(t *testing.T) {
 // This shows that the other tests pass because of the fence, and not because a cut stops their clients anyway.
 func TestFence_withoutItBothDatabasesAcknowledgeWrites(t *testing.T) {
 	longtest.Only(t)
-	withSite(t, func(s *site) {
+	withEachLease(t, func(t *testing.T, s *site) {
 		clients := s.watchBothSides()
 		end := all(s.cut(s.Home), s.killSkep(s.Home))
 		s.nftInTasks("delete table inet skep-fence")

@@ -25,9 +25,9 @@ const (
 	standbyInterval = 10 * time.Second
 	// waitLimit detects hangs.
 	waitLimit = 3 * time.Minute
-	// pastLease is long enough for a fence to close, and for the standby to take over.
-	pastLease = localvolume.LeaseTime + 40*time.Second
-	probe     = "insert into probes values (1)"
+	// shortestLease is the least value of the key failover.
+	shortestLease = 10 * time.Second
+	probe         = "insert into probes values (1)"
 )
 
 // site is a shop in a test. Its State is that of the last awaitReady.
@@ -36,6 +36,40 @@ type site struct {
 	shop.State
 	t   *testing.T
 	ctx context.Context // ends before the lab is removed
+	// pastLease is long enough for a fence to close, and for the standby to take over.
+	pastLease time.Duration
+}
+
+// withEachLease calls withSite twice: with failover: auto, and with the shortest lease.
+func withEachLease(t *testing.T, test func(*testing.T, *site)) {
+	t.Run("auto", func(t *testing.T) {
+		withSite(t, func(s *site) { test(t, s) })
+	})
+	t.Run("shortest", func(t *testing.T) {
+		withSite(t, func(s *site) {
+			s.shortenLease()
+			test(t, s)
+		})
+	})
+}
+
+// shortenLease deploys the shortest lease, and waits until the managers rely on it.
+func (s *site) shortenLease() {
+	s.t.Helper()
+	must(s.t, s.Deploy(s.ctx, shortestLease.String()))
+	s.pastLease = shortestLease + 20*time.Second
+	s.awaitShortLease()
+}
+
+func (s *site) awaitShortLease() {
+	s.t.Helper()
+	labtest.Eventually(s.t, waitLimit, func() error {
+		s.awaitReady()
+		if s.Outage > localvolume.LeaseTime {
+			return fmt.Errorf("the managers expect an outage of %s", s.Outage)
+		}
+		return nil
+	})
 }
 
 // withSite calls test with a new lab. A process can have only one at a time.
@@ -49,7 +83,7 @@ func withSite(t *testing.T, test func(*site)) {
 	must(t, shop.Run(t.Context(), env, standbyInterval, func(running *shop.Shop) error {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		s := &site{Shop: running, t: t, ctx: ctx}
+		s := &site{Shop: running, t: t, ctx: ctx, pastLease: localvolume.LeaseTime + 40*time.Second}
 		defer s.showFailure()
 		s.awaitReady()
 		test(s)

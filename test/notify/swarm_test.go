@@ -3,7 +3,6 @@
 package notify_test
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -142,12 +141,17 @@ func (s *swarm) await(since time.Time, label string, causes ...string) {
 func (s *swarm) wantCounts(times int, causes ...string) {
 	s.T.Helper()
 	for _, cause := range causes {
-		if begun, ended := len(s.matching("Fault: "+cause)), len(s.matching("Resolved: "+cause)); begun != times || ended != times {
+		begun := len(s.matching("Fault: " + cause))
+		ended := len(s.matching("Resolved: " + cause))
+		if begun != times || ended != times {
 			s.T.Errorf("%q has begun %d times and ended %d times, want %d", cause, begun, ended, times)
 		}
 	}
 	s.Eventually(func() error {
 		letters, err := filepath.Glob(s.Dir + "/[45]*/new/*")
-		return cmp.Or(err, shellswarm.Check(len(letters) == 2*len(s.received()), fmt.Sprint(len(letters), " mails on both ports")))
+		if err != nil {
+			return err
+		}
+		return shellswarm.Check(len(letters) == 2*len(s.received()), fmt.Sprint(len(letters), " mails on both ports"))
 	})
 }

@@ -25,7 +25,8 @@ var commands = []struct {
 		c.Docker(t, "cp", to.replica+":"+markFile, "-").WantFile("mark", to.mark)
 	}},
 	{"docker cp to", func(t *testing.T, c clienttest.Client, to *task) {
-		file, text := filepath.Join(t.TempDir(), "copied"), rand.Text()
+		file := filepath.Join(t.TempDir(), "copied")
+		text := rand.Text()
 		must(t, os.WriteFile(file, []byte(text), 0o600))
 		c.Docker(t, "cp", file, to.replica+":/data").Output()
 		to.node.wantFile(t, to.volume, "copied", text)
@@ -37,7 +38,8 @@ var commands = []struct {
 		c.Skep(t, "logs", to.service).Want("serving on :" + to.port)
 	}},
 	{"logs --follow", func(t *testing.T, c clienttest.Client, to *task) {
-		logs, text := c.Skep(t, "logs", "--follow", to.service).Start(), rand.Text()
+		logs := c.Skep(t, "logs", "--follow", to.service).Start()
+		text := rand.Text()
 		logs.Await("serving on :" + to.port)
 		to.write(t, "/proc/1/fd/1", text)
 		logs.Await(text)
@@ -66,13 +68,18 @@ var commands = []struct {
 
 func TestCommands_reachEachTaskThroughEachManagerAndTransport(t *testing.T) {
 	s := newSwarm(t)
-	leader, follower, worker := s.nodes[0], s.nodes[1], s.nodes[2]
-	atLeader, onLeader := s.transports(t, leader), s.startTask(t, leader)
+	leader := s.nodes[0]
+	follower := s.nodes[1]
+	worker := s.nodes[2]
+	atLeader := s.transports(t, leader)
+	onLeader := s.startTask(t, leader)
 	testCommands(t, "one machine", atLeader, onLeader)
 
 	s.join(t, follower, "manager")
 	s.join(t, worker, "worker")
-	atFollower, onFollower, onWorker := s.transports(t, follower), s.startTask(t, follower), s.startTask(t, worker)
+	atFollower := s.transports(t, follower)
+	onFollower := s.startTask(t, follower)
+	onWorker := s.startTask(t, worker)
 	for _, manager := range []*node{leader, follower} {
 		manager.awaitTasks(t, onLeader, onFollower, onWorker)
 	}
@@ -87,7 +94,9 @@ func TestCommands_reachEachTaskThroughEachManagerAndTransport(t *testing.T) {
 // testSnapshots is no row of commands, since restic needs seconds of processor time for each.
 func testSnapshots(t *testing.T, transports []transport, to *task) {
 	labtest.Program(t, "restic")
-	admin, dir, name := transports[0].client, to.node.swarm.dir, to.node.idleStack()
+	admin := transports[0].client
+	dir := to.node.swarm.dir
+	name := to.node.idleStack()
 	write := func(text string) {
 		admin.Skep(t, "volume", "import", to.idleVolume).Input(clienttest.Archive(t, "saved", text)).Output()
 	}

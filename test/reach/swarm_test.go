@@ -80,7 +80,8 @@ func (s *swarm) join(t *testing.T, n *node, role string) {
 
 func (s *swarm) startTask(t *testing.T, n *node) *task {
 	t.Helper()
-	name, manager := stack+"_"+n.Name, s.nodes[0]
+	name := stack + "_" + n.Name
+	manager := s.nodes[0]
 	to := &task{
 		node: n, service: name, replica: name + ".1", port: "800" + strings.TrimPrefix(n.Name, "n"),
 		mark: rand.Text() + "\n", volume: name, idleVolume: n.idleStack() + "_data",

@@ -59,7 +59,9 @@ exec %[2]s -F none -i %[1]s/key -o UserKnownHostsFile=%[1]s/known_hosts -o Stric
 // startSSH starts sshd on a machine. It returns a directory with an ssh command that can log in there.
 func (s *swarm) startSSH(t *testing.T, n *node) string {
 	t.Helper()
-	sshd, ssh, dir := labtest.Program(t, "/usr/sbin/sshd"), labtest.Program(t, "ssh"), t.TempDir()
+	sshd := labtest.Program(t, "/usr/sbin/sshd")
+	ssh := labtest.Program(t, "ssh")
+	dir := t.TempDir()
 	config := filepath.Join(dir, "sshd_config")
 	must(t, exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(dir, "key")).Run())
 	must(t, os.WriteFile(config, fmt.Appendf(nil, sshdConfig, dir, filepath.Dir(s.cli.Path), n.socket), 0o600))

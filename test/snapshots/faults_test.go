@@ -18,13 +18,14 @@ func survivesKilledRestore(s *swarm) {
 	s.deployShop("3", "SIGNAL=SIGWINCH") // the task ignores it, so the restore waits
 	s.write("shop", "unsaved", "named", "anonymous", "path")
 	s.interrupt("n1", "restore -y shop", "docker service inspect -f {{.Spec.Labels}} shop_web | grep skep-deploy.held")
-	s.In("n2", "unset DOCKER_HOST; docker kill $(docker ps -q -f name=shop_web)")
 	s.Start("n1", s.Exe)
 	s.awaitNodes()
-	s.wantNo(s.Run("docker service ps -q -f desired-state=running shop_web"), ".")
+	s.want(s.Run("! docker service update -d --label-rm skep-deploy.held shop_web"), "is being restored")
 	s.refused("n2", "create shop") // it would have the data of one release and the services of another
 
-	s.snapshot("n3", "restore -y shop")
+	// The next leader finishes the restore by itself.
+	s.In("n2", "unset DOCKER_HOST; docker kill $(docker ps -q -f name=shop_web)")
+	s.Until(tiny("shop", "env | grep RELEASE=1"))
 	s.wantShop("shop", "1")
 	s.want(s.olderRows(), "named-unsaved", "anonymous-unsaved", "path-unsaved")
 }
@@ -55,9 +56,11 @@ func reportsDownHome(s *swarm) {
 
 func survivesKilledUpload(s *swarm) {
 	leader := strings.TrimSpace(s.Until("docker node ls | grep Leader | grep -ow 'n[123]'"))
-	stack, home := "shop", s.Lab.Machines()[1]
+	stack := "shop"
+	home := s.Lab.Machines()[1]
 	if leader == home.Name {
-		stack, home = "blog", s.Lab.Machines()[2]
+		stack = "blog"
+		home = s.Lab.Machines()[2]
 	}
 	s.grow(stack)
 	before := s.listed()[stack]

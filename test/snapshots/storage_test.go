@@ -14,7 +14,10 @@ import (
 	"github.com/skep/skep/internal/lab/labtest"
 )
 
-const password, s3Secret = "s3cret-of-the-repository", "s3cret-of-the-bucket"
+const (
+	password = "s3cret-of-the-repository"
+	s3Secret = "s3cret-of-the-bucket"
+)
 
 // storage is a repository's server, and the restic that uses it. Its directory outlives the labs that serve it.
 type storage struct {
@@ -45,7 +48,8 @@ ForceCommand internal-sftp
 
 // sftp returns a storage whose server has a small /run of its own.
 func sftp(t *testing.T, restic string) storage {
-	sshd, dir := labtest.Program(t, "/usr/sbin/sshd"), t.TempDir()
+	sshd := labtest.Program(t, "/usr/sbin/sshd")
+	dir := t.TempDir()
 	serve := func(s *swarm) {
 		s.Run("ssh-keygen -q -t ed25519 -N '' -f key && ssh-keygen -q -t ed25519 -N '' -f host-key")
 		s.Must(os.WriteFile(s.Dir+"/sshd_config", fmt.Appendf(nil, sshdConfig, s.Dir), 0o600))
@@ -63,7 +67,8 @@ const s3Config = `{"identities": [{"name": "skep", "actions": ["Admin", "Read", 
 	"credentials": [{"accessKey": "skep", "secretKey": "` + s3Secret + `"}]}]}`
 
 func s3(t *testing.T, restic string) storage {
-	weed, dir := conda(t, "weed"), t.TempDir()
+	weed := conda(t, "weed")
+	dir := t.TempDir()
 	serve := func(s *swarm) {
 		s.Must(os.WriteFile(dir+"/s3.json", []byte(s3Config), 0o600))
 		// Its parts talk through sockets with fixed names in /tmp, so two servers with one /tmp would mix their data.

@@ -4,7 +4,6 @@ package swarm_test
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -77,18 +76,21 @@ func TestImageCopies_leaveSharedLayersOnTheSource(t *testing.T) {
 }
 
 // sentBytes returns how much a machine has sent to the others.
+//
+// A program of its own reads the counter. The main thread of skep, which /proc/PID/net describes, visits other namespaces.
 func (n *node) sentBytes(t *testing.T) (sent int) {
 	t.Helper()
-	pid, err := labtest.ServerOf(strings.TrimPrefix(n.host, "unix://"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	table, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", pid))
+	table, err := n.cluster.lab.Command(t.Context(), n.name, "cat", "/proc/net/dev").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, counters, _ := strings.Cut(string(table), " eth0:")
-	if _, err := fmt.Sscan(strings.Fields(counters)[8], &sent); err != nil {
+	const sentColumn = 8
+	fields := strings.Fields(counters)
+	if len(fields) <= sentColumn {
+		t.Fatalf("%s has no counters of eth0:\n%s", n.name, table)
+	}
+	if _, err := fmt.Sscan(fields[sentColumn], &sent); err != nil {
 		t.Fatal(err)
 	}
 	return sent

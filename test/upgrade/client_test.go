@@ -26,8 +26,11 @@ volumes: {data: }
 // testClient runs the commands of one version of skep against managers of the other. The swarm must have no
 // containers, and has none afterwards.
 func (s *swarm) testClient(t *testing.T, exe string) {
-	manager, stack := s.nodes[0], s.version(exe)
-	service, replica, volume := stack+"_db", stack+"_db.1", stack+"_data"
+	manager := s.nodes[0]
+	stack := s.version(exe)
+	service := stack + "_db"
+	replica := stack + "_db.1"
+	volume := stack + "_data"
 	c := clienttest.New(t, s.lab, exe, manager.host)
 
 	file := filepath.Join(t.TempDir(), "compose.yaml")

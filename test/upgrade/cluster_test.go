@@ -3,9 +3,7 @@
 package upgrade_test
 
 import (
-	"cmp"
 	"context"
-	_ "embed"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,7 +14,6 @@ import (
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/swarm/node/backup"
-	"github.com/skep/skep/internal/testing/longtest"
 	"github.com/skep/skep/test/programs"
 )
 
@@ -25,18 +22,14 @@ const (
 	// waitTimeout is how long a test waits for something that must happen. It detects hangs and does
 	// not measure speed.
 	waitTimeout = 2 * time.Minute
-	// releasedVar is an environment variable with commits or tags to use instead of released.txt.
-	releasedVar = "SKEP_TEST_RELEASED"
 )
 
-//go:embed released.txt
-var releases string
-
-// testCluster is three machines with an engine each, and both versions of skep.
+// testCluster is some machines with an engine each, and both versions of skep.
 type testCluster struct {
 	lab           *lab.Lab
 	dir           string // its path is short enough for unix sockets
-	released, new string
+	release       string // the commit of the released version
+	released, new string // the programs
 	tiny          string // the program of the image
 	cli           labtest.CLI
 	key           string // a file with the key of backups
@@ -50,46 +43,55 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestUpgrade upgrades what runs on three engines from each release, and downgrades it again. The releases between
-// the first and the last one are left to the long tests: TestUpgrade_keepsReplicasWithTheirData upgrades from each of them.
+// TestUpgrade upgrades what runs on three engines, and downgrades it again.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	all := strings.Fields(cmp.Or(os.Getenv(releasedVar), releases))
-	for i, release := range all {
-		t.Run("from "+release, func(t *testing.T) {
-			if i > 0 && i < len(all)-1 {
-				longtest.Only(t)
-			}
-			c := newCluster(t, release)
-			t.Run("manage", func(t *testing.T) { testManage(t, c) })
-			t.Run("swarm", func(t *testing.T) { testSwarm(t, c) })
-		})
-	}
+	fromEachRelease(t, anyRelease, func(t *testing.T, c *testCluster) {
+		t.Run("manage", func(t *testing.T) { testManage(t, c) })
+		t.Run("swarm", func(t *testing.T) { testSwarm(t, c) })
+	})
 }
 
+// newCluster starts three engines for an upgrade from a release.
 func newCluster(t *testing.T, release string) *testCluster {
 	t.Helper()
 	labtest.Skip(t)
+	released := labtest.Released(t, release)
+	c := newClusterIn(t, "", 3)
+	c.release = release
+	c.released = released
+	return c
+}
+
+// newClusterIn starts engines in a lab with the directory labDir, or with a new one if labDir is empty.
+func newClusterIn(t *testing.T, labDir string, machines int) *testCluster {
+	t.Helper()
 	clis := labtest.CLIs()
 	if len(clis) == 0 {
 		t.Fatal("there is no docker command line in PATH")
 	}
-	dir, err := os.MkdirTemp("", "up")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	dir := shortTempDir(t)
 	c := &testCluster{
-		dir: dir, released: labtest.Released(t, release), new: labtest.Binary(t),
-		tiny: programs.Tiny(t), cli: clis[0], key: filepath.Join(dir, "backup.key"),
+		dir: dir, new: labtest.Binary(t), tiny: programs.Tiny(t), cli: clis[0], key: filepath.Join(dir, "backup.key"),
 	}
 	if err := os.WriteFile(c.key, []byte(backup.NewKey().Text()), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c.lab = labtest.Up(t, lab.Config{
-		Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, image)}, DockerdFlags: labtest.NoFirewall(),
-	}, 3)
+		Dir: labDir, Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, image)}, DockerdFlags: labtest.NoFirewall(),
+	}, machines)
 	return c
+}
+
+// shortTempDir returns a temporary directory with a path that is short enough for unix sockets.
+func shortTempDir(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "up")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
 }
 
 // version returns "new" or "released".

@@ -14,7 +14,7 @@ import (
 )
 
 const unnamedData = `
-x-all: &all {image: "declares:1", command: [tiny, sleep], network_mode: bridge, restart: always}
+x-all: &all {image: "declares:1", command: [tiny, sleep], restart: always}
 services:
   db: {<<: *all, volumes: [/anonymous, "%s:/absolute", "./data:/relative"]}
   cache: {<<: *all}
@@ -25,11 +25,15 @@ services:
   db: {image: "declares:1", command: [tiny, sleep], network_mode: bridge, environment: {VERSION: "%d"}}
 `
 
-// TestUpgrade_keepsDataWithoutAName upgrades stacks from the last release in which anonymous volumes ended with their
+// TestUpgrade_keepsDataWithoutAName upgrades stacks from the releases in which anonymous volumes ended with their
 // task, and directories had no home.
 func TestUpgrade_keepsDataWithoutAName(t *testing.T) {
 	t.Parallel()
-	s := &swarm{testCluster: newCluster(t, "3e63c643")}
+	applies := func(release string) bool { return isBefore(release, release030) }
+	fromEachRelease(t, applies, func(t *testing.T, c *testCluster) { testUnnamedData(t, &swarm{testCluster: c}) })
+}
+
+func testUnnamedData(t *testing.T, s *swarm) {
 	s.start(t)
 	first, absolute := s.nodes[0], filepath.Join(s.dir, "absolute")
 	for _, n := range s.nodes {
@@ -49,7 +53,7 @@ func TestUpgrade_keepsDataWithoutAName(t *testing.T) {
 	}
 	for replica, paths := range files {
 		for _, path := range paths {
-			s.docker(t, first.host, "exec", replica, "tiny", "write", path, path)
+			s.write(t, replica, path, path)
 		}
 	}
 	services := []string{"shop_db", "shop_cache", "blog_db"}
@@ -91,12 +95,16 @@ func TestUpgrade_keepsDataWithoutAName(t *testing.T) {
 	}
 }
 
-// deployText runs skep deploy on the first node.
+// deployText runs skep deploy on the first node. For a release without that command, it runs docker stack deploy.
 func (s *swarm) deployText(t *testing.T, exe, stack, text string) {
 	t.Helper()
 	file := filepath.Join(s.dir, stack+".yaml")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
+	}
+	if exe == s.released && isBefore(s.release, release020) {
+		s.docker(t, s.nodes[0].host, "stack", "deploy", "--detach", "--resolve-image=never", "-c", file, stack)
+		return
 	}
 	t.Log(s.skep(t, s.nodes[0].Name, exe, "deploy", "--host", s.nodes[0].host, "-f", file, stack))
 }
@@ -120,7 +128,11 @@ secrets: {password: {file: backup.key}}
 
 func TestUpgrade_anUnchangedFileRestartsNothingAndBothClientsWork(t *testing.T) {
 	t.Parallel()
-	s := &swarm{testCluster: newCluster(t, "08d4fdfa")}
+	applies := func(release string) bool { return !isBefore(release, release030) }
+	fromEachRelease(t, applies, func(t *testing.T, c *testCluster) { testUnchangedFile(t, &swarm{testCluster: c}) })
+}
+
+func testUnchangedFile(t *testing.T, s *swarm) {
 	s.start(t)
 	if !t.Run("the new client with released managers", func(t *testing.T) { s.testClient(t, s.new) }) {
 		return
@@ -137,10 +149,12 @@ func TestUpgrade_anUnchangedFileRestartsNothingAndBothClientsWork(t *testing.T) 
 		}
 	}
 	redeploy("with only a new client")
-	s.checkOnlyCurrentExport(t)
+	if s.release == release030 {
+		s.checkOnlyCurrentExport(t)
+	}
 	order := s.leaderLast(t)
 	for i, n := range order {
-		if i == len(order)-1 {
+		if s.release == release030 && i == len(order)-1 {
 			s.checkFailoverRefused(t, n, order[0])
 		}
 		replace(t, n.Process, s.new)

@@ -46,7 +46,7 @@ func (s *swarm) createProject(t *testing.T) {
 		}
 		return nil
 	})
-	if s.checkUnpinned() == nil {
+	if s.release == release030 && s.checkUnpinned() == nil {
 		t.Fatal("the released version has written no constraint")
 	}
 }

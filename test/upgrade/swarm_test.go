@@ -19,7 +19,7 @@ import (
 	"github.com/skep/skep/internal/lab/labtest"
 )
 
-// node is a machine whose skep daemon is a manager.
+// node is a machine with skep daemon.
 type node struct {
 	*labtest.Process
 	lab.Machine
@@ -98,24 +98,38 @@ func (s *swarm) replaceAll(t *testing.T, exe string) {
 	}
 }
 
-// start starts the released daemons and joins them.
+// start starts the released daemons, and joins them as managers.
 func (s *swarm) start(t *testing.T) {
+	t.Helper()
+	s.startDaemons(t, s.released, func(machine string) []string {
+		return []string{"--state-dir", filepath.Join(s.dir, machine)}
+	})
+	// A busy machine may restart a daemon so slowly that its node would be down.
+	s.join(t, "manager", "--dispatcher-heartbeat=30s")
+}
+
+// startDaemons starts a daemon on each machine, and waits until all answer.
+func (s *swarm) startDaemons(t *testing.T, exe string, flagsOf func(machine string) []string) {
 	t.Helper()
 	for _, m := range s.lab.Machines() {
 		n := &node{Machine: m, host: "unix://" + filepath.Join(s.dir, m.Name+".sock")}
-		n.Process = s.process(t, m.Name, m.Name, s.released, "daemon", "--state-dir", filepath.Join(s.dir, m.Name), "-H", n.host)
+		args := append([]string{"daemon", "-H", n.host}, flagsOf(m.Name)...)
+		n.Process = s.process(t, m.Name, m.Name, exe, args...)
 		n.Start(t)
 		s.nodes = append(s.nodes, n)
 	}
-	for i, n := range s.nodes {
+	for _, n := range s.nodes {
 		labtest.Eventually(t, waitTimeout, func() error { return labtest.Get(n.host, "/_ping", nil) })
-		if i == 0 {
-			// A busy machine may restart a daemon so slowly that its node would be down.
-			s.docker(t, n.host, "swarm", "init", "--advertise-addr", n.Addr.String(), "--dispatcher-heartbeat=30s")
-			continue
-		}
-		first := s.nodes[0]
-		token := s.docker(t, first.host, "swarm", "join-token", "-q", "manager")
+	}
+}
+
+// join creates a swarm on the first node, and joins the other nodes with a role.
+func (s *swarm) join(t *testing.T, role string, initFlags ...string) {
+	t.Helper()
+	first := s.nodes[0]
+	s.docker(t, first.host, append([]string{"swarm", "init", "--advertise-addr", first.Addr.String()}, initFlags...)...)
+	token := s.docker(t, first.host, "swarm", "join-token", "-q", role)
+	for _, n := range s.nodes[1:] {
 		s.docker(t, n.host, "swarm", "join", "--advertise-addr", n.Addr.String(), "--token", token, first.Addr.String()+":2377")
 	}
 }

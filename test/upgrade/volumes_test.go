@@ -3,11 +3,9 @@
 package upgrade_test
 
 import (
-	"cmp"
 	"crypto/tls"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,9 +22,7 @@ import (
 // replicas must wait for a node that is cut off, and find their data after a scale to zero.
 func TestUpgrade_keepsReplicasWithTheirData(t *testing.T) {
 	t.Parallel()
-	for _, release := range strings.Fields(cmp.Or(os.Getenv(releasedVar), releases)) {
-		t.Run("from "+release, func(t *testing.T) { testVolumes(t, &swarm{testCluster: newCluster(t, release)}) })
-	}
+	fromEachRelease(t, anyRelease, func(t *testing.T, c *testCluster) { testVolumes(t, &swarm{testCluster: c}) })
 }
 
 func testVolumes(t *testing.T, s *swarm) {
@@ -138,10 +134,7 @@ func (s *swarm) createWithData(t *testing.T, service, volume string, replicas in
 		"--replicas", fmt.Sprint(replicas), "--restart-delay", "200ms", "--mount", "src="+volume+",dst=/data",
 		image, "tiny", "sleep")
 	for replica := range s.places(t, replicas, service) {
-		labtest.Eventually(t, waitTimeout, func() error { // until this manager knows the container
-			_, err := s.tryDocker(s.nodes[0].host, "exec", replica, "tiny", "write", "/data/owner", replica)
-			return err
-		})
+		s.write(t, replica, "/data/owner", replica)
 	}
 }
 

@@ -170,9 +170,8 @@ func newTestEnv(ctx context.Context, p programs, image string, number int) (*tes
 
 func goTool(ctx context.Context, args ...string) error {
 	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Env = append(os.Environ(), "GOFLAGS=")
 	if args[0] == "build" && args[1] == "-trimpath" {
-		cmd.Env = append(cmd.Env, "CGO_ENABLED=0") // it must run in images without a libc
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // it must run in images without a libc
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", cmd, err, out)

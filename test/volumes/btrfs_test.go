@@ -22,7 +22,10 @@ import (
 func TestBtrfs_takesOverTheDataOfAMachine(t *testing.T) {
 	t.Parallel()
 	s := newSwarm(t, "worker")
-	volumes, project, etc, file := s.n2.dataRoot+"/volumes", s.dir+"/srv/shop", s.dir+"/etc", s.dir+"/shop.img"
+	volumes := s.n2.dataRoot + "/volumes"
+	project := s.dir + "/srv/shop"
+	etc := s.dir + "/etc"
+	file := s.dir + "/shop.img"
 	disk := emptyDisk(t, s.dir)
 	s.enableLiveRestore(t, s.n2)
 	must(t, os.MkdirAll(project+"/data", 0o755))
@@ -48,7 +51,8 @@ func TestBtrfs_takesOverTheDataOfAMachine(t *testing.T) {
 	s.shell(t, s.dir, strings.ReplaceAll(btrfsCommands(t, "skep volume use"), "/srv/shop", project))
 	s.wantNote(t, "web.1", note)
 
-	db, web := s.running(t, "db.1"), s.running(t, "web.1")
+	db = s.running(t, "db.1")
+	web := s.running(t, "web.1")
 	s.powerOff(t, s.n2)
 	must(t, s.lab.Boot(t.Context(), s.n2.Name))
 	s.run(t, s.n2, "mount", "--all", "--fstab", etc+"/fstab")

@@ -104,7 +104,7 @@ func TestFiles_reachTheHomeThroughAnyManager(t *testing.T) {
 		s.fill(t, s.n2, "twice", note)
 		put(t, "twice", s.n3, project(t, "one"), "409", "skep volume use twice")
 		s.dockerAt(t, s.n2.Host(), "volume", "create", "-o", "type=tmpfs", "-o", "device=tmpfs", "memory")
-		put(t, "memory", s.n2, project(t, "one"), "409", "on node n2", "driver options")
+		put(t, "memory", s.n2, project(t, "one"), "409", "on node n2", "that the engine mounts")
 	})
 	step(t, "a directory is created, but not in place of its home", func(t *testing.T) {
 		dir := t.TempDir() + "/new/data"

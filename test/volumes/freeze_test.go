@@ -20,8 +20,9 @@ func TestFreeze_isNoIllHealthAndEndsWithSkep(t *testing.T) {
 	s := newSwarm(t, "worker")
 	s.docker(t, "swarm", "update", "--dispatcher-heartbeat", "30s")
 	must(t, s.lab.Load(t.Context(), labtest.ImageTar(t, "shell:1", programs.WithLibraries(t, "/bin/sh", "/bin/sleep"))))
+	// The health check writes, because a sync of unchanged data freezes nothing.
 	s.docker(t, createArgs("db", "data", "--label", "skep.standby=1s", "--constraint", "node.hostname!=n1",
-		"--health-cmd", "test ! -e /data/sick", "--health-interval", "500ms", "--health-retries", "2",
+		"--health-cmd", "echo >/data/changed; test ! -e /data/sick", "--health-interval", "500ms", "--health-retries", "2",
 		"--stop-grace-period", "1s", "shell:1", "/bin/sleep", "1000")...)
 	writer := s.running(t, "db.1")
 	home := s.node(writer.Node)
@@ -61,7 +62,8 @@ func (s *swarm) suspendWhileFrozen(t *testing.T, n *node, pid int, writer labtes
 		return string(one) + string(two)
 	}
 	isFrozenAlone := func() bool {
-		state, processes := read("freezer.state", "cgroup.freeze"), read("cgroup.procs", "cgroup.procs")
+		state := read("freezer.state", "cgroup.freeze")
+		processes := read("cgroup.procs", "cgroup.procs")
 		return (state == "FROZEN\n" || state == "1\n") && strings.Count(processes, "\n") == 1
 	}
 	for began := time.Now(); time.Since(began) < waitTimeout; time.Sleep(2 * time.Millisecond) {

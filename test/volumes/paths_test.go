@@ -10,8 +10,13 @@ import (
 // TestPaths_areDataLikeVolumes takes a directory, a directory inside of it and a single file around three machines.
 func TestPaths_areDataLikeVolumes(t *testing.T) {
 	t.Parallel()
-	s, work := newSwarm(t, "worker"), t.TempDir()
-	const outer, inner, file = "/opt/shop/app", "/opt/shop/app/db", "/opt/shop/acme.json"
+	s := newSwarm(t, "worker")
+	work := t.TempDir()
+	const (
+		outer = "/opt/shop/app"
+		inner = "/opt/shop/app/db"
+		file  = "/opt/shop/acme.json"
+	)
 	s.shellOn(t, s.n2, `mkdir -p $1; echo rows >$1/note; echo keys >$2; chown 70:71 $2; chmod 640 $2`, inner, file)
 	s.create(t, "db", outer+",type=bind", "--mount", "type=bind,dst=/db,src="+inner, "--mount", "type=bind,dst=/acme,src="+file,
 		"--label", `skep-deploy.data-paths=["`+outer+`","`+inner+`","`+file+`"]`)

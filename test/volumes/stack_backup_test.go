@@ -13,7 +13,8 @@ import (
 // testStackCommands gathers, exports, imports and fails over a stack that has each kind of data.
 func (s *swarm) testStackCommands(t *testing.T) {
 	const inStack = "--label=com.docker.stack.namespace=shop"
-	dir, files := t.TempDir(), []string{"/data/f", "/one/f", "/two/f", "/outer/f", "/inner/f", "/single"}
+	dir := t.TempDir()
+	files := []string{"/data/f", "/one/f", "/two/f", "/outer/f", "/inner/f", "/single"}
 	await := func(command string, phrases ...string) {
 		t.Helper()
 		eventually(t, func() error { return contains(s.shell(t, dir, command+" 2>&1 || echo failed"), phrases...) })

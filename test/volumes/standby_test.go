@@ -231,7 +231,7 @@ func TestImport_isWholeOrNothing(t *testing.T) {
 	}
 	older := regexp.MustCompile(`data\.older-\d+-\d+`).FindString(s.shell(t, dir, "skep volume import data <data.tar"))
 	must(t, contains(s.shell(t, dir, "skep volume export $1 | tar -xO ./note", older), "later"))
-	s.wantListed(t, "older (data of")
+	s.wantListed(t, "older copy of data (replaced")
 	s.docker(t, "service", "scale", "--detach", "db=1")
 	s.waitForFile(t, "/data/note", note)
 

@@ -23,6 +23,58 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type HandOverRequest_Step int32
+
+const (
+	// Only check, and change nothing.
+	HandOverRequest_PLAN HandOverRequest_Step = 0
+	// Check, and create the volumes with driver options that the data is staged for.
+	HandOverRequest_PREPARE HandOverRequest_Step = 1
+	// Check, and store the handover. A repeated request has no further effect.
+	HandOverRequest_START HandOverRequest_Step = 2
+)
+
+// Enum value maps for HandOverRequest_Step.
+var (
+	HandOverRequest_Step_name = map[int32]string{
+		0: "PLAN",
+		1: "PREPARE",
+		2: "START",
+	}
+	HandOverRequest_Step_value = map[string]int32{
+		"PLAN":    0,
+		"PREPARE": 1,
+		"START":   2,
+	}
+)
+
+func (x HandOverRequest_Step) Enum() *HandOverRequest_Step {
+	p := new(HandOverRequest_Step)
+	*p = x
+	return p
+}
+
+func (x HandOverRequest_Step) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (HandOverRequest_Step) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_skep_v1_volumes_proto_enumTypes[0].Descriptor()
+}
+
+func (HandOverRequest_Step) Type() protoreflect.EnumType {
+	return &file_api_skep_v1_volumes_proto_enumTypes[0]
+}
+
+func (x HandOverRequest_Step) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use HandOverRequest_Step.Descriptor instead.
+func (HandOverRequest_Step) EnumDescriptor() ([]byte, []int) {
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{8, 0}
+}
+
 type ListVolumesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If set, only this volume is returned, or NOT_FOUND.
@@ -441,6 +493,95 @@ func (x *UseVolumeResponse) GetVerified() bool {
 	return false
 }
 
+type HandOverRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Step  HandOverRequest_Step   `protobuf:"varint,1,opt,name=step,proto3,enum=skep.v1.HandOverRequest_Step" json:"step,omitempty"`
+	// A localvolume.Handover in JSON.
+	Handover      []byte `protobuf:"bytes,2,opt,name=handover,proto3" json:"handover,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HandOverRequest) Reset() {
+	*x = HandOverRequest{}
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HandOverRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HandOverRequest) ProtoMessage() {}
+
+func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
+func (*HandOverRequest) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *HandOverRequest) GetStep() HandOverRequest_Step {
+	if x != nil {
+		return x.Step
+	}
+	return HandOverRequest_PLAN
+}
+
+func (x *HandOverRequest) GetHandover() []byte {
+	if x != nil {
+		return x.Handover
+	}
+	return nil
+}
+
+type HandOverResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HandOverResponse) Reset() {
+	*x = HandOverResponse{}
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HandOverResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HandOverResponse) ProtoMessage() {}
+
+func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HandOverResponse.ProtoReflect.Descriptor instead.
+func (*HandOverResponse) Descriptor() ([]byte, []int) {
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{9}
+}
+
 type GiveUpVolumeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
@@ -450,7 +591,7 @@ type GiveUpVolumeRequest struct {
 
 func (x *GiveUpVolumeRequest) Reset() {
 	*x = GiveUpVolumeRequest{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[8]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -462,7 +603,7 @@ func (x *GiveUpVolumeRequest) String() string {
 func (*GiveUpVolumeRequest) ProtoMessage() {}
 
 func (x *GiveUpVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[8]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -475,7 +616,7 @@ func (x *GiveUpVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{8}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GiveUpVolumeRequest) GetVolume() string {
@@ -493,7 +634,7 @@ type GiveUpVolumeResponse struct {
 
 func (x *GiveUpVolumeResponse) Reset() {
 	*x = GiveUpVolumeResponse{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[9]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -505,7 +646,7 @@ func (x *GiveUpVolumeResponse) String() string {
 func (*GiveUpVolumeResponse) ProtoMessage() {}
 
 func (x *GiveUpVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[9]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -518,7 +659,7 @@ func (x *GiveUpVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpVolumeResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{9}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{11}
 }
 
 type VolumeRemovedRequest struct {
@@ -533,7 +674,7 @@ type VolumeRemovedRequest struct {
 
 func (x *VolumeRemovedRequest) Reset() {
 	*x = VolumeRemovedRequest{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[10]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -545,7 +686,7 @@ func (x *VolumeRemovedRequest) String() string {
 func (*VolumeRemovedRequest) ProtoMessage() {}
 
 func (x *VolumeRemovedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[10]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -558,7 +699,7 @@ func (x *VolumeRemovedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemovedRequest.ProtoReflect.Descriptor instead.
 func (*VolumeRemovedRequest) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{10}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *VolumeRemovedRequest) GetVolume() string {
@@ -592,7 +733,7 @@ type VolumeRemovedResponse struct {
 
 func (x *VolumeRemovedResponse) Reset() {
 	*x = VolumeRemovedResponse{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[11]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -604,7 +745,7 @@ func (x *VolumeRemovedResponse) String() string {
 func (*VolumeRemovedResponse) ProtoMessage() {}
 
 func (x *VolumeRemovedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[11]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -617,7 +758,7 @@ func (x *VolumeRemovedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeRemovedResponse.ProtoReflect.Descriptor instead.
 func (*VolumeRemovedResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{11}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *VolumeRemovedResponse) GetEnded() bool {
@@ -635,7 +776,7 @@ type LeasesRequest struct {
 
 func (x *LeasesRequest) Reset() {
 	*x = LeasesRequest{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[12]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -647,7 +788,7 @@ func (x *LeasesRequest) String() string {
 func (*LeasesRequest) ProtoMessage() {}
 
 func (x *LeasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[12]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -660,7 +801,7 @@ func (x *LeasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasesRequest.ProtoReflect.Descriptor instead.
 func (*LeasesRequest) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{12}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{14}
 }
 
 type LeasesResponse struct {
@@ -678,7 +819,7 @@ type LeasesResponse struct {
 
 func (x *LeasesResponse) Reset() {
 	*x = LeasesResponse{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[13]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -690,7 +831,7 @@ func (x *LeasesResponse) String() string {
 func (*LeasesResponse) ProtoMessage() {}
 
 func (x *LeasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[13]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -703,7 +844,7 @@ func (x *LeasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasesResponse.ProtoReflect.Descriptor instead.
 func (*LeasesResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{13}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeasesResponse) GetHeld() []*Lease {
@@ -742,14 +883,20 @@ type Lease struct {
 	// False if the lease is revoked.
 	Valid bool `protobuf:"varint,3,opt,name=valid,proto3" json:"valid,omitempty"`
 	// The tasks that may serve only under this lease. Only the home gets them.
-	TaskIds       []string `protobuf:"bytes,4,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TaskIds []string `protobuf:"bytes,4,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
+	// The data under this lease that services write to. Only the home gets it, and probes its disks.
+	WrittenVolumes []string `protobuf:"bytes,5,rep,name=written_volumes,json=writtenVolumes,proto3" json:"written_volumes,omitempty"`
+	// Identifies the present copy in the standby. Only the standby's node gets it.
+	CopyId int64 `protobuf:"varint,6,opt,name=copy_id,json=copyId,proto3" json:"copy_id,omitempty"`
+	// The length of a renewal, or zero for that of skep.failover=auto.
+	LengthNanoseconds int64 `protobuf:"varint,7,opt,name=length_nanoseconds,json=lengthNanoseconds,proto3" json:"length_nanoseconds,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[14]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +908,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[14]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +921,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{14}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Lease) GetId() string {
@@ -805,6 +952,27 @@ func (x *Lease) GetTaskIds() []string {
 	return nil
 }
 
+func (x *Lease) GetWrittenVolumes() []string {
+	if x != nil {
+		return x.WrittenVolumes
+	}
+	return nil
+}
+
+func (x *Lease) GetCopyId() int64 {
+	if x != nil {
+		return x.CopyId
+	}
+	return 0
+}
+
+func (x *Lease) GetLengthNanoseconds() int64 {
+	if x != nil {
+		return x.LengthNanoseconds
+	}
+	return 0
+}
+
 type NodeVolumeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
@@ -814,7 +982,7 @@ type NodeVolumeRequest struct {
 
 func (x *NodeVolumeRequest) Reset() {
 	*x = NodeVolumeRequest{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[15]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -826,7 +994,7 @@ func (x *NodeVolumeRequest) String() string {
 func (*NodeVolumeRequest) ProtoMessage() {}
 
 func (x *NodeVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[15]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -839,7 +1007,7 @@ func (x *NodeVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumeRequest.ProtoReflect.Descriptor instead.
 func (*NodeVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{15}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *NodeVolumeRequest) GetVolume() string {
@@ -861,7 +1029,7 @@ type CheckVolumeResponse struct {
 
 func (x *CheckVolumeResponse) Reset() {
 	*x = CheckVolumeResponse{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[16]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -873,7 +1041,7 @@ func (x *CheckVolumeResponse) String() string {
 func (*CheckVolumeResponse) ProtoMessage() {}
 
 func (x *CheckVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[16]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -886,7 +1054,7 @@ func (x *CheckVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckVolumeResponse.ProtoReflect.Descriptor instead.
 func (*CheckVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{16}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CheckVolumeResponse) GetNeeded() bool {
@@ -911,7 +1079,7 @@ type NodeVolumeRemovedResponse struct {
 
 func (x *NodeVolumeRemovedResponse) Reset() {
 	*x = NodeVolumeRemovedResponse{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[17]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -923,7 +1091,7 @@ func (x *NodeVolumeRemovedResponse) String() string {
 func (*NodeVolumeRemovedResponse) ProtoMessage() {}
 
 func (x *NodeVolumeRemovedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[17]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -936,7 +1104,7 @@ func (x *NodeVolumeRemovedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumeRemovedResponse.ProtoReflect.Descriptor instead.
 func (*NodeVolumeRemovedResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{17}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{19}
 }
 
 type FailOverRequest struct {
@@ -948,7 +1116,7 @@ type FailOverRequest struct {
 
 func (x *FailOverRequest) Reset() {
 	*x = FailOverRequest{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[18]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -960,7 +1128,7 @@ func (x *FailOverRequest) String() string {
 func (*FailOverRequest) ProtoMessage() {}
 
 func (x *FailOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[18]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -973,7 +1141,7 @@ func (x *FailOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailOverRequest.ProtoReflect.Descriptor instead.
 func (*FailOverRequest) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{18}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FailOverRequest) GetVolume() string {
@@ -993,7 +1161,7 @@ type FailOverResponse struct {
 
 func (x *FailOverResponse) Reset() {
 	*x = FailOverResponse{}
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[19]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1173,7 @@ func (x *FailOverResponse) String() string {
 func (*FailOverResponse) ProtoMessage() {}
 
 func (x *FailOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_skep_v1_volumes_proto_msgTypes[19]
+	mi := &file_api_skep_v1_volumes_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1186,7 @@ func (x *FailOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailOverResponse.ProtoReflect.Descriptor instead.
 func (*FailOverResponse) Descriptor() ([]byte, []int) {
-	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{19}
+	return file_api_skep_v1_volumes_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FailOverResponse) GetStandby() []byte {
@@ -1055,7 +1223,15 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"\areserve\x18\x04 \x01(\bR\areserve\x12\x14\n" +
 	"\x05stack\x18\x05 \x01(\tR\x05stack\"/\n" +
 	"\x11UseVolumeResponse\x12\x1a\n" +
-	"\bverified\x18\x01 \x01(\bR\bverified\"-\n" +
+	"\bverified\x18\x01 \x01(\bR\bverified\"\x8a\x01\n" +
+	"\x0fHandOverRequest\x121\n" +
+	"\x04step\x18\x01 \x01(\x0e2\x1d.skep.v1.HandOverRequest.StepR\x04step\x12\x1a\n" +
+	"\bhandover\x18\x02 \x01(\fR\bhandover\"(\n" +
+	"\x04Step\x12\b\n" +
+	"\x04PLAN\x10\x00\x12\v\n" +
+	"\aPREPARE\x10\x01\x12\t\n" +
+	"\x05START\x10\x02\"\x12\n" +
+	"\x10HandOverResponse\"-\n" +
 	"\x13GiveUpVolumeRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\"\x16\n" +
 	"\x14GiveUpVolumeResponse\"i\n" +
@@ -1072,12 +1248,15 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"\x04held\x18\x01 \x03(\v2\x0e.skep.v1.LeaseR\x04held\x12,\n" +
 	"\twitnessed\x18\x02 \x03(\v2\x0e.skep.v1.LeaseR\twitnessed\x12\"\n" +
 	"\rfree_task_ids\x18\x03 \x03(\tR\vfreeTaskIds\x12\x16\n" +
-	"\x06moving\x18\x04 \x01(\bR\x06moving\"a\n" +
+	"\x06moving\x18\x04 \x01(\bR\x06moving\"\xd2\x01\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
 	"\apeer_id\x18\x02 \x01(\tR\x06peerId\x12\x14\n" +
 	"\x05valid\x18\x03 \x01(\bR\x05valid\x12\x19\n" +
-	"\btask_ids\x18\x04 \x03(\tR\ataskIds\"+\n" +
+	"\btask_ids\x18\x04 \x03(\tR\ataskIds\x12'\n" +
+	"\x0fwritten_volumes\x18\x05 \x03(\tR\x0ewrittenVolumes\x12\x17\n" +
+	"\acopy_id\x18\x06 \x01(\x03R\x06copyId\x12-\n" +
+	"\x12length_nanoseconds\x18\a \x01(\x03R\x11lengthNanoseconds\"+\n" +
 	"\x11NodeVolumeRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\"K\n" +
 	"\x13CheckVolumeResponse\x12\x16\n" +
@@ -1087,7 +1266,7 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"\x0fFailOverRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\",\n" +
 	"\x10FailOverResponse\x12\x18\n" +
-	"\astandby\x18\x01 \x01(\fR\astandby2\xe4\x03\n" +
+	"\astandby\x18\x01 \x01(\fR\astandby2\xa5\x04\n" +
 	"\aVolumes\x12A\n" +
 	"\x04List\x12\x1b.skep.v1.ListVolumesRequest\x1a\x1c.skep.v1.ListVolumesResponse\x12?\n" +
 	"\x04Move\x12\x1a.skep.v1.MoveVolumeRequest\x1a\x1b.skep.v1.MoveVolumeResponse\x12E\n" +
@@ -1095,12 +1274,14 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"CancelMove\x12\x1a.skep.v1.CancelMoveRequest\x1a\x1b.skep.v1.CancelMoveResponse\x12<\n" +
 	"\x03Use\x12\x19.skep.v1.UseVolumeRequest\x1a\x1a.skep.v1.UseVolumeResponse\x12E\n" +
 	"\x06GiveUp\x12\x1c.skep.v1.GiveUpVolumeRequest\x1a\x1d.skep.v1.GiveUpVolumeResponse\x12?\n" +
-	"\bFailOver\x12\x18.skep.v1.FailOverRequest\x1a\x19.skep.v1.FailOverResponse\x12H\n" +
-	"\aRemoved\x12\x1d.skep.v1.VolumeRemovedRequest\x1a\x1e.skep.v1.VolumeRemovedResponse2\xd6\x01\n" +
+	"\bFailOver\x12\x18.skep.v1.FailOverRequest\x1a\x19.skep.v1.FailOverResponse\x12?\n" +
+	"\bHandOver\x12\x18.skep.v1.HandOverRequest\x1a\x19.skep.v1.HandOverResponse\x12H\n" +
+	"\aRemoved\x12\x1d.skep.v1.VolumeRemovedRequest\x1a\x1e.skep.v1.VolumeRemovedResponse2\x96\x02\n" +
 	"\vNodeVolumes\x12A\n" +
 	"\x05Check\x12\x1a.skep.v1.NodeVolumeRequest\x1a\x1c.skep.v1.CheckVolumeResponse\x12I\n" +
 	"\aRemoved\x12\x1a.skep.v1.NodeVolumeRequest\x1a\".skep.v1.NodeVolumeRemovedResponse\x129\n" +
-	"\x06Leases\x12\x16.skep.v1.LeasesRequest\x1a\x17.skep.v1.LeasesResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
+	"\x06Leases\x12\x16.skep.v1.LeasesRequest\x1a\x17.skep.v1.LeasesResponse\x12>\n" +
+	"\vRenewLeases\x12\x16.skep.v1.LeasesRequest\x1a\x17.skep.v1.LeasesResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
 
 var (
 	file_api_skep_v1_volumes_proto_rawDescOnce sync.Once
@@ -1114,57 +1295,66 @@ func file_api_skep_v1_volumes_proto_rawDescGZIP() []byte {
 	return file_api_skep_v1_volumes_proto_rawDescData
 }
 
-var file_api_skep_v1_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_api_skep_v1_volumes_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_api_skep_v1_volumes_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_api_skep_v1_volumes_proto_goTypes = []any{
-	(*ListVolumesRequest)(nil),        // 0: skep.v1.ListVolumesRequest
-	(*ListVolumesResponse)(nil),       // 1: skep.v1.ListVolumesResponse
-	(*MoveVolumeRequest)(nil),         // 2: skep.v1.MoveVolumeRequest
-	(*MoveVolumeResponse)(nil),        // 3: skep.v1.MoveVolumeResponse
-	(*CancelMoveRequest)(nil),         // 4: skep.v1.CancelMoveRequest
-	(*CancelMoveResponse)(nil),        // 5: skep.v1.CancelMoveResponse
-	(*UseVolumeRequest)(nil),          // 6: skep.v1.UseVolumeRequest
-	(*UseVolumeResponse)(nil),         // 7: skep.v1.UseVolumeResponse
-	(*GiveUpVolumeRequest)(nil),       // 8: skep.v1.GiveUpVolumeRequest
-	(*GiveUpVolumeResponse)(nil),      // 9: skep.v1.GiveUpVolumeResponse
-	(*VolumeRemovedRequest)(nil),      // 10: skep.v1.VolumeRemovedRequest
-	(*VolumeRemovedResponse)(nil),     // 11: skep.v1.VolumeRemovedResponse
-	(*LeasesRequest)(nil),             // 12: skep.v1.LeasesRequest
-	(*LeasesResponse)(nil),            // 13: skep.v1.LeasesResponse
-	(*Lease)(nil),                     // 14: skep.v1.Lease
-	(*NodeVolumeRequest)(nil),         // 15: skep.v1.NodeVolumeRequest
-	(*CheckVolumeResponse)(nil),       // 16: skep.v1.CheckVolumeResponse
-	(*NodeVolumeRemovedResponse)(nil), // 17: skep.v1.NodeVolumeRemovedResponse
-	(*FailOverRequest)(nil),           // 18: skep.v1.FailOverRequest
-	(*FailOverResponse)(nil),          // 19: skep.v1.FailOverResponse
+	(HandOverRequest_Step)(0),         // 0: skep.v1.HandOverRequest.Step
+	(*ListVolumesRequest)(nil),        // 1: skep.v1.ListVolumesRequest
+	(*ListVolumesResponse)(nil),       // 2: skep.v1.ListVolumesResponse
+	(*MoveVolumeRequest)(nil),         // 3: skep.v1.MoveVolumeRequest
+	(*MoveVolumeResponse)(nil),        // 4: skep.v1.MoveVolumeResponse
+	(*CancelMoveRequest)(nil),         // 5: skep.v1.CancelMoveRequest
+	(*CancelMoveResponse)(nil),        // 6: skep.v1.CancelMoveResponse
+	(*UseVolumeRequest)(nil),          // 7: skep.v1.UseVolumeRequest
+	(*UseVolumeResponse)(nil),         // 8: skep.v1.UseVolumeResponse
+	(*HandOverRequest)(nil),           // 9: skep.v1.HandOverRequest
+	(*HandOverResponse)(nil),          // 10: skep.v1.HandOverResponse
+	(*GiveUpVolumeRequest)(nil),       // 11: skep.v1.GiveUpVolumeRequest
+	(*GiveUpVolumeResponse)(nil),      // 12: skep.v1.GiveUpVolumeResponse
+	(*VolumeRemovedRequest)(nil),      // 13: skep.v1.VolumeRemovedRequest
+	(*VolumeRemovedResponse)(nil),     // 14: skep.v1.VolumeRemovedResponse
+	(*LeasesRequest)(nil),             // 15: skep.v1.LeasesRequest
+	(*LeasesResponse)(nil),            // 16: skep.v1.LeasesResponse
+	(*Lease)(nil),                     // 17: skep.v1.Lease
+	(*NodeVolumeRequest)(nil),         // 18: skep.v1.NodeVolumeRequest
+	(*CheckVolumeResponse)(nil),       // 19: skep.v1.CheckVolumeResponse
+	(*NodeVolumeRemovedResponse)(nil), // 20: skep.v1.NodeVolumeRemovedResponse
+	(*FailOverRequest)(nil),           // 21: skep.v1.FailOverRequest
+	(*FailOverResponse)(nil),          // 22: skep.v1.FailOverResponse
 }
 var file_api_skep_v1_volumes_proto_depIdxs = []int32{
-	14, // 0: skep.v1.LeasesResponse.held:type_name -> skep.v1.Lease
-	14, // 1: skep.v1.LeasesResponse.witnessed:type_name -> skep.v1.Lease
-	0,  // 2: skep.v1.Volumes.List:input_type -> skep.v1.ListVolumesRequest
-	2,  // 3: skep.v1.Volumes.Move:input_type -> skep.v1.MoveVolumeRequest
-	4,  // 4: skep.v1.Volumes.CancelMove:input_type -> skep.v1.CancelMoveRequest
-	6,  // 5: skep.v1.Volumes.Use:input_type -> skep.v1.UseVolumeRequest
-	8,  // 6: skep.v1.Volumes.GiveUp:input_type -> skep.v1.GiveUpVolumeRequest
-	18, // 7: skep.v1.Volumes.FailOver:input_type -> skep.v1.FailOverRequest
-	10, // 8: skep.v1.Volumes.Removed:input_type -> skep.v1.VolumeRemovedRequest
-	15, // 9: skep.v1.NodeVolumes.Check:input_type -> skep.v1.NodeVolumeRequest
-	15, // 10: skep.v1.NodeVolumes.Removed:input_type -> skep.v1.NodeVolumeRequest
-	12, // 11: skep.v1.NodeVolumes.Leases:input_type -> skep.v1.LeasesRequest
-	1,  // 12: skep.v1.Volumes.List:output_type -> skep.v1.ListVolumesResponse
-	3,  // 13: skep.v1.Volumes.Move:output_type -> skep.v1.MoveVolumeResponse
-	5,  // 14: skep.v1.Volumes.CancelMove:output_type -> skep.v1.CancelMoveResponse
-	7,  // 15: skep.v1.Volumes.Use:output_type -> skep.v1.UseVolumeResponse
-	9,  // 16: skep.v1.Volumes.GiveUp:output_type -> skep.v1.GiveUpVolumeResponse
-	19, // 17: skep.v1.Volumes.FailOver:output_type -> skep.v1.FailOverResponse
-	11, // 18: skep.v1.Volumes.Removed:output_type -> skep.v1.VolumeRemovedResponse
-	16, // 19: skep.v1.NodeVolumes.Check:output_type -> skep.v1.CheckVolumeResponse
-	17, // 20: skep.v1.NodeVolumes.Removed:output_type -> skep.v1.NodeVolumeRemovedResponse
-	13, // 21: skep.v1.NodeVolumes.Leases:output_type -> skep.v1.LeasesResponse
-	12, // [12:22] is the sub-list for method output_type
-	2,  // [2:12] is the sub-list for method input_type
-	2,  // [2:2] is the sub-list for extension type_name
-	2,  // [2:2] is the sub-list for extension extendee
-	0,  // [0:2] is the sub-list for field type_name
+	0,  // 0: skep.v1.HandOverRequest.step:type_name -> skep.v1.HandOverRequest.Step
+	17, // 1: skep.v1.LeasesResponse.held:type_name -> skep.v1.Lease
+	17, // 2: skep.v1.LeasesResponse.witnessed:type_name -> skep.v1.Lease
+	1,  // 3: skep.v1.Volumes.List:input_type -> skep.v1.ListVolumesRequest
+	3,  // 4: skep.v1.Volumes.Move:input_type -> skep.v1.MoveVolumeRequest
+	5,  // 5: skep.v1.Volumes.CancelMove:input_type -> skep.v1.CancelMoveRequest
+	7,  // 6: skep.v1.Volumes.Use:input_type -> skep.v1.UseVolumeRequest
+	11, // 7: skep.v1.Volumes.GiveUp:input_type -> skep.v1.GiveUpVolumeRequest
+	21, // 8: skep.v1.Volumes.FailOver:input_type -> skep.v1.FailOverRequest
+	9,  // 9: skep.v1.Volumes.HandOver:input_type -> skep.v1.HandOverRequest
+	13, // 10: skep.v1.Volumes.Removed:input_type -> skep.v1.VolumeRemovedRequest
+	18, // 11: skep.v1.NodeVolumes.Check:input_type -> skep.v1.NodeVolumeRequest
+	18, // 12: skep.v1.NodeVolumes.Removed:input_type -> skep.v1.NodeVolumeRequest
+	15, // 13: skep.v1.NodeVolumes.Leases:input_type -> skep.v1.LeasesRequest
+	15, // 14: skep.v1.NodeVolumes.RenewLeases:input_type -> skep.v1.LeasesRequest
+	2,  // 15: skep.v1.Volumes.List:output_type -> skep.v1.ListVolumesResponse
+	4,  // 16: skep.v1.Volumes.Move:output_type -> skep.v1.MoveVolumeResponse
+	6,  // 17: skep.v1.Volumes.CancelMove:output_type -> skep.v1.CancelMoveResponse
+	8,  // 18: skep.v1.Volumes.Use:output_type -> skep.v1.UseVolumeResponse
+	12, // 19: skep.v1.Volumes.GiveUp:output_type -> skep.v1.GiveUpVolumeResponse
+	22, // 20: skep.v1.Volumes.FailOver:output_type -> skep.v1.FailOverResponse
+	10, // 21: skep.v1.Volumes.HandOver:output_type -> skep.v1.HandOverResponse
+	14, // 22: skep.v1.Volumes.Removed:output_type -> skep.v1.VolumeRemovedResponse
+	19, // 23: skep.v1.NodeVolumes.Check:output_type -> skep.v1.CheckVolumeResponse
+	20, // 24: skep.v1.NodeVolumes.Removed:output_type -> skep.v1.NodeVolumeRemovedResponse
+	16, // 25: skep.v1.NodeVolumes.Leases:output_type -> skep.v1.LeasesResponse
+	16, // 26: skep.v1.NodeVolumes.RenewLeases:output_type -> skep.v1.LeasesResponse
+	15, // [15:27] is the sub-list for method output_type
+	3,  // [3:15] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_api_skep_v1_volumes_proto_init() }
@@ -1177,13 +1367,14 @@ func file_api_skep_v1_volumes_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_skep_v1_volumes_proto_rawDesc), len(file_api_skep_v1_volumes_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   20,
+			NumEnums:      1,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
 		GoTypes:           file_api_skep_v1_volumes_proto_goTypes,
 		DependencyIndexes: file_api_skep_v1_volumes_proto_depIdxs,
+		EnumInfos:         file_api_skep_v1_volumes_proto_enumTypes,
 		MessageInfos:      file_api_skep_v1_volumes_proto_msgTypes,
 	}.Build()
 	File_api_skep_v1_volumes_proto = out.File

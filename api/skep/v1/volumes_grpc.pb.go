@@ -27,6 +27,7 @@ const (
 	Volumes_Use_FullMethodName        = "/skep.v1.Volumes/Use"
 	Volumes_GiveUp_FullMethodName     = "/skep.v1.Volumes/GiveUp"
 	Volumes_FailOver_FullMethodName   = "/skep.v1.Volumes/FailOver"
+	Volumes_HandOver_FullMethodName   = "/skep.v1.Volumes/HandOver"
 	Volumes_Removed_FullMethodName    = "/skep.v1.Volumes/Removed"
 )
 
@@ -49,6 +50,8 @@ type VolumesClient interface {
 	GiveUp(ctx context.Context, in *GiveUpVolumeRequest, opts ...grpc.CallOption) (*GiveUpVolumeResponse, error)
 	// FailOver makes the standby of a volume its current data, and returns when that is done.
 	FailOver(ctx context.Context, in *FailOverRequest, opts ...grpc.CallOption) (*FailOverResponse, error)
+	// HandOver checks an import or a restore, or begins to make its staged data current. It returns at once.
+	HandOver(ctx context.Context, in *HandOverRequest, opts ...grpc.CallOption) (*HandOverResponse, error)
 	// Removed records that a user has removed a volume from some nodes.
 	Removed(ctx context.Context, in *VolumeRemovedRequest, opts ...grpc.CallOption) (*VolumeRemovedResponse, error)
 }
@@ -121,6 +124,16 @@ func (c *volumesClient) FailOver(ctx context.Context, in *FailOverRequest, opts 
 	return out, nil
 }
 
+func (c *volumesClient) HandOver(ctx context.Context, in *HandOverRequest, opts ...grpc.CallOption) (*HandOverResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HandOverResponse)
+	err := c.cc.Invoke(ctx, Volumes_HandOver_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *volumesClient) Removed(ctx context.Context, in *VolumeRemovedRequest, opts ...grpc.CallOption) (*VolumeRemovedResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(VolumeRemovedResponse)
@@ -150,6 +163,8 @@ type VolumesServer interface {
 	GiveUp(context.Context, *GiveUpVolumeRequest) (*GiveUpVolumeResponse, error)
 	// FailOver makes the standby of a volume its current data, and returns when that is done.
 	FailOver(context.Context, *FailOverRequest) (*FailOverResponse, error)
+	// HandOver checks an import or a restore, or begins to make its staged data current. It returns at once.
+	HandOver(context.Context, *HandOverRequest) (*HandOverResponse, error)
 	// Removed records that a user has removed a volume from some nodes.
 	Removed(context.Context, *VolumeRemovedRequest) (*VolumeRemovedResponse, error)
 	mustEmbedUnimplementedVolumesServer()
@@ -179,6 +194,9 @@ func (UnimplementedVolumesServer) GiveUp(context.Context, *GiveUpVolumeRequest) 
 }
 func (UnimplementedVolumesServer) FailOver(context.Context, *FailOverRequest) (*FailOverResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FailOver not implemented")
+}
+func (UnimplementedVolumesServer) HandOver(context.Context, *HandOverRequest) (*HandOverResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method HandOver not implemented")
 }
 func (UnimplementedVolumesServer) Removed(context.Context, *VolumeRemovedRequest) (*VolumeRemovedResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Removed not implemented")
@@ -312,6 +330,24 @@ func _Volumes_FailOver_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Volumes_HandOver_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HandOverRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumesServer).HandOver(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Volumes_HandOver_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumesServer).HandOver(ctx, req.(*HandOverRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Volumes_Removed_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(VolumeRemovedRequest)
 	if err := dec(in); err != nil {
@@ -362,6 +398,10 @@ var Volumes_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Volumes_FailOver_Handler,
 		},
 		{
+			MethodName: "HandOver",
+			Handler:    _Volumes_HandOver_Handler,
+		},
+		{
 			MethodName: "Removed",
 			Handler:    _Volumes_Removed_Handler,
 		},
@@ -371,9 +411,10 @@ var Volumes_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	NodeVolumes_Check_FullMethodName   = "/skep.v1.NodeVolumes/Check"
-	NodeVolumes_Removed_FullMethodName = "/skep.v1.NodeVolumes/Removed"
-	NodeVolumes_Leases_FullMethodName  = "/skep.v1.NodeVolumes/Leases"
+	NodeVolumes_Check_FullMethodName       = "/skep.v1.NodeVolumes/Check"
+	NodeVolumes_Removed_FullMethodName     = "/skep.v1.NodeVolumes/Removed"
+	NodeVolumes_Leases_FullMethodName      = "/skep.v1.NodeVolumes/Leases"
+	NodeVolumes_RenewLeases_FullMethodName = "/skep.v1.NodeVolumes/RenewLeases"
 )
 
 // NodeVolumesClient is the client API for NodeVolumes service.
@@ -387,7 +428,10 @@ type NodeVolumesClient interface {
 	// Removed records that a user has removed the volume.
 	Removed(ctx context.Context, in *NodeVolumeRequest, opts ...grpc.CallOption) (*NodeVolumeRemovedResponse, error)
 	// Leases answers from a state that the leader has just confirmed. That renews the valid leases of the caller.
+	// It renews no lease with a length of its own.
 	Leases(ctx context.Context, in *LeasesRequest, opts ...grpc.CallOption) (*LeasesResponse, error)
+	// RenewLeases is Leases for all lengths. Only the leader answers it, and notes the time. Releases before 0.5.0 lack it.
+	RenewLeases(ctx context.Context, in *LeasesRequest, opts ...grpc.CallOption) (*LeasesResponse, error)
 }
 
 type nodeVolumesClient struct {
@@ -428,6 +472,16 @@ func (c *nodeVolumesClient) Leases(ctx context.Context, in *LeasesRequest, opts 
 	return out, nil
 }
 
+func (c *nodeVolumesClient) RenewLeases(ctx context.Context, in *LeasesRequest, opts ...grpc.CallOption) (*LeasesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LeasesResponse)
+	err := c.cc.Invoke(ctx, NodeVolumes_RenewLeases_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // NodeVolumesServer is the server API for NodeVolumes service.
 // All implementations must embed UnimplementedNodeVolumesServer
 // for forward compatibility.
@@ -439,7 +493,10 @@ type NodeVolumesServer interface {
 	// Removed records that a user has removed the volume.
 	Removed(context.Context, *NodeVolumeRequest) (*NodeVolumeRemovedResponse, error)
 	// Leases answers from a state that the leader has just confirmed. That renews the valid leases of the caller.
+	// It renews no lease with a length of its own.
 	Leases(context.Context, *LeasesRequest) (*LeasesResponse, error)
+	// RenewLeases is Leases for all lengths. Only the leader answers it, and notes the time. Releases before 0.5.0 lack it.
+	RenewLeases(context.Context, *LeasesRequest) (*LeasesResponse, error)
 	mustEmbedUnimplementedNodeVolumesServer()
 }
 
@@ -458,6 +515,9 @@ func (UnimplementedNodeVolumesServer) Removed(context.Context, *NodeVolumeReques
 }
 func (UnimplementedNodeVolumesServer) Leases(context.Context, *LeasesRequest) (*LeasesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Leases not implemented")
+}
+func (UnimplementedNodeVolumesServer) RenewLeases(context.Context, *LeasesRequest) (*LeasesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RenewLeases not implemented")
 }
 func (UnimplementedNodeVolumesServer) mustEmbedUnimplementedNodeVolumesServer() {}
 func (UnimplementedNodeVolumesServer) testEmbeddedByValue()                     {}
@@ -534,6 +594,24 @@ func _NodeVolumes_Leases_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _NodeVolumes_RenewLeases_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LeasesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeVolumesServer).RenewLeases(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: NodeVolumes_RenewLeases_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeVolumesServer).RenewLeases(ctx, req.(*LeasesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // NodeVolumes_ServiceDesc is the grpc.ServiceDesc for NodeVolumes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -552,6 +630,10 @@ var NodeVolumes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Leases",
 			Handler:    _NodeVolumes_Leases_Handler,
+		},
+		{
+			MethodName: "RenewLeases",
+			Handler:    _NodeVolumes_RenewLeases_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

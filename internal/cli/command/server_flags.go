@@ -63,7 +63,9 @@ func ConnectProcess(cmd *cobra.Command, server *apiserver.Config) (done func()) 
 	server.Experimental, _ = cmd.Flags().GetBool(ExperimentalFlag) // all commands have the flag
 	hangup := make(chan os.Signal, 1)                              // one pending signal is enough
 	signal.Notify(hangup, syscall.SIGHUP)
-	server.Reload, server.Inherited, server.Notify = hangup, apiserver.InheritedSockets(), apiserver.NotifySystemd
+	server.Reload = hangup
+	server.Inherited = apiserver.InheritedSockets()
+	server.Notify = apiserver.NotifySystemd
 	return func() { signal.Stop(hangup) }
 }
 

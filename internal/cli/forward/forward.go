@@ -134,7 +134,10 @@ func (t Target) tryTasks(ctx context.Context, try func(context.Context, extensio
 		}
 		first = cmp.Or(first, err)
 	}
-	return cmp.Or(first, fmt.Errorf("%s has no ready task: see docker service ps --no-trunc %[1]s", t.Service))
+	if first != nil {
+		return first
+	}
+	return fmt.Errorf("%s has no ready task: see docker service ps --no-trunc %[1]s", t.Service)
 }
 
 // candidates returns the running tasks in a fixed order, so that a client's connections reach the same one. Tasks that

@@ -19,8 +19,9 @@ import (
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/skepclient"
-	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/model/doctorreport"
 	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/snapshot"
 )
 
 // doctorTimeout is the default limit of the wait for a report.
@@ -68,7 +69,7 @@ what could not be checked, are listed too, but do not change the status.`,
 }
 
 // examine returns the daemon's report. If there is none, the reason is the only finding.
-func examine(ctx context.Context, daemon *skepclient.Client) doctor.Report {
+func examine(ctx context.Context, daemon *skepclient.Client) doctorreport.Report {
 	report, err := daemon.Doctor(ctx)
 	cause := fmt.Sprintf("The daemon has sent no report: %v.", err)
 	remedy := "Run systemctl status skep-daemon on that machine, and restart skep if it hangs."
@@ -81,13 +82,13 @@ func examine(ctx context.Context, daemon *skepclient.Client) doctor.Report {
 	case errdefs.IsPermissionDenied(err):
 		remedy = "Nothing was examined: run skep doctor as an admin."
 	}
-	return doctor.Report{
+	return doctorreport.Report{
 		Findings: []finding.Finding{{Check: finding.Node, Cause: cause, Remedy: remedy}},
-		Notes:    []finding.Finding{}, Unchecked: []finding.Finding{}, Nodes: []doctor.NodeSummary{},
+		Notes:    []finding.Finding{}, Unchecked: []finding.Finding{}, Nodes: []doctorreport.NodeSummary{},
 	}
 }
 
-func printDiagnosis(out io.Writer, r doctor.Report) error {
+func printDiagnosis(out io.Writer, r doctorreport.Report) error {
 	unchecked := map[string]bool{}
 	for _, f := range r.Unchecked {
 		unchecked[f.Node] = true
@@ -118,7 +119,10 @@ func printDiagnosis(out io.Writer, r doctor.Report) error {
 		if last := r.Snapshots[stack].Time; !last.IsZero() {
 			age = strings.ToLower(units.HumanDuration(time.Since(last))) + " ago"
 		}
-		if len(r.Snapshots[stack].Gaps) > 0 {
+		gaps := r.Snapshots[stack].Gaps
+		if slices.ContainsFunc(gaps, func(g snapshot.Gap) bool { return g.IsSaved }) {
+			age += ", cannot be restored"
+		} else if len(gaps) > 0 {
 			age += ", incomplete"
 		}
 		fmt.Fprintf(table, "%s\t%s\n", stack, age)

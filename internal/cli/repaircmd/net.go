@@ -11,7 +11,7 @@ import (
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/skepclient"
-	"github.com/skep/skep/internal/swarm/network"
+	"github.com/skep/skep/internal/swarm/model/netreport"
 )
 
 func newNetCommand() *cobra.Command {
@@ -41,7 +41,8 @@ if there is a problem.`,
 			return err
 		}
 		problems := len(report.Problems)
-		report.Networks, report.Problems = command.NonNil(report.Networks), command.NonNil(report.Problems)
+		report.Networks = command.NonNil(report.Networks)
+		report.Problems = command.NonNil(report.Problems)
 		for i, n := range report.Networks {
 			problems += len(n.Problems)
 			report.Networks[i].Problems = command.NonNil(n.Problems)
@@ -62,7 +63,7 @@ if there is a problem.`,
 	return cmd
 }
 
-func printReport(out io.Writer, r *network.Report) error {
+func printReport(out io.Writer, r *netreport.Report) error {
 	fmt.Fprintf(out, "node %s, tunnel address %s", cmp.Or(r.Node, "-"), r.Tunnel)
 	if r.Heard > 0 {
 		fmt.Fprintf(out, ", last message from a manager %.1f s ago", r.Heard)

@@ -187,7 +187,8 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 	out := volumetext.NewProgress(cmd.OutOrStdout())
 	defer out.ClearBar()
 	dryRun := f.request
-	dryRun.Snapshots, dryRun.DryRun = args, true
+	dryRun.Snapshots = args
+	dryRun.DryRun = true
 	planned, err := api.PostSnapshots(cmd.Context(), snapshot.RestorePath, dryRun, out.ShowEvent)
 	if err != nil {
 		return err
@@ -197,6 +198,9 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 	}
 	for _, line := range planned.Plan {
 		fmt.Fprintln(cmd.OutOrStdout(), words.Printable(line))
+	}
+	if f.request.DryRun && len(planned.Failed) > 0 {
+		return errors.New(words.Printable("a restore would fail for " + words.List(planned.Failed)))
 	}
 	if f.request.DryRun {
 		return nil
@@ -211,12 +215,13 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 		f.request.Snapshots = append(f.request.Snapshots, s.ID)
 		targets[cmp.Or(f.request.As, s.Stack)] = s.ID
 	}
-	f.config.API, f.config.Progress = api, cmd.OutOrStdout()
+	f.config.API = api
+	f.config.Progress = cmd.OutOrStdout()
 	isRestored := false
-	err = deploy.Restore(cmd.Context(), f.config, targets, func(ctx context.Context) error {
-		_, err := api.PostSnapshots(ctx, snapshot.RestorePath, f.request, out.ShowEvent)
-		isRestored = err == nil
-		return err
+	err = deploy.Restore(cmd.Context(), f.config, targets, func(ctx context.Context) (failed []string, _ error) {
+		result, err := api.PostSnapshots(ctx, snapshot.RestorePath, f.request, out.ShowEvent)
+		isRestored = err == nil || len(result.Failed) > 0
+		return result.Failed, err
 	})
 	if isRestored {
 		f.printNextSteps(cmd.Context(), api, out)
@@ -259,7 +264,8 @@ func withCredentials(cmd *cobra.Command) *cobra.Command {
 // readRepository returns the repository at an address with its credentials, or nil if the address is empty.
 func readRepository(cmd *cobra.Command, address string) (_ *restic.Repository, err error) {
 	kind, _, _ := strings.Cut(address, ":")
-	keyFile, passwordFile := cmd.Flag("ssh-key").Value.String(), cmd.Flag("password-file").Value.String()
+	keyFile := cmd.Flag("ssh-key").Value.String()
+	passwordFile := cmd.Flag("password-file").Value.String()
 	switch {
 	case keyFile != "" && kind != "sftp":
 		return nil, command.Usagef("--ssh-key needs a repository that begins with sftp:")
@@ -286,7 +292,10 @@ func readRepository(cmd *cobra.Command, address string) (_ *restic.Repository, e
 	} else if r.Password == "" {
 		r.Password, err = askPassword(cmd)
 	}
-	return r, cmp.Or(err, r.Validate())
+	if err != nil {
+		return nil, err
+	}
+	return r, r.Validate()
 }
 
 // readSSHKey returns a private key with the line ends that ssh needs.

@@ -18,7 +18,7 @@ import (
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
-	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 type logsFlags struct {
@@ -147,7 +147,7 @@ func (p *logPrinter) expect(c *stackClient, query skepclient.LogsOptions) {
 	slices.Sort(p.services)
 }
 
-func (p *logPrinter) printAll(lines *skepclient.Lines[swarmapi.LogLine]) error {
+func (p *logPrinter) printAll(lines *skepclient.Lines[wire.LogLine]) error {
 	var reported error
 	for {
 		line, err := lines.Next()
@@ -174,7 +174,7 @@ func (p *logPrinter) printAll(lines *skepclient.Lines[swarmapi.LogLine]) error {
 	}
 }
 
-func (p *logPrinter) print(line swarmapi.LogLine) {
+func (p *logPrinter) print(line wire.LogLine) {
 	name := words.Printable(strings.TrimPrefix(line.Service, p.prefix) + "." + line.Task)
 	p.width = max(p.width, len(name))
 	name = fmt.Sprintf("%-*s |", p.width, name)

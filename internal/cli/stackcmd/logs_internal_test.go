@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/skepclient"
-	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 func TestParseSince_readsWhatDockerDoes(t *testing.T) {
@@ -51,7 +51,7 @@ func TestLogPrinter_keepsReportsApartFromLines(t *testing.T) {
 }
 
 // logOf returns the log of a manager that sends body.
-func logOf(t *testing.T, body string) *skepclient.Lines[swarmapi.LogLine] {
+func logOf(t *testing.T, body string) *skepclient.Lines[wire.LogLine] {
 	t.Helper()
 	manager := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) }))
 	t.Cleanup(manager.Close)

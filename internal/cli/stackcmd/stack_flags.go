@@ -39,7 +39,8 @@ type stackFlags struct{ project composefile.Options }
 // add adds the flags. Call it after the command has added its own, because -f may be one of those.
 func (f *stackFlags) add(cmd *cobra.Command) {
 	command.AddAPIFlags(cmd)
-	flags, letter := cmd.Flags(), "f"
+	flags := cmd.Flags()
+	letter := "f"
 	if flags.ShorthandLookup(letter) != nil {
 		letter = ""
 	}
@@ -102,15 +103,19 @@ func (f *stackFlags) connect(cmd *cobra.Command) (*stackClient, error) {
 	hasFiles := len(f.project.Files) > 0
 	c.isNamed = c.stack != "" || hasFiles
 	if c.stack == "" || hasFiles {
-		f.project.Environ, f.project.Stdin = os.Environ(), cmd.InOrStdin()
+		f.project.Environ = os.Environ()
+		f.project.Stdin = cmd.InOrStdin()
 		project, err := composefile.ReadOutline(ctx, f.project)
 		if err != nil && hasFiles {
 			return nil, errors.Join(err, api.Close())
 		}
-		c.stack, c.profiles, c.projectErr = project.Name, project.Profiles, err
+		c.stack = project.Name
+		c.profiles = project.Profiles
+		c.projectErr = err
 	}
 	if errors.Is(c.projectErr, composefile.ErrNoProject) {
-		c.stack, c.projectErr = os.Getenv("COMPOSE_PROJECT_NAME"), nil
+		c.stack = os.Getenv("COMPOSE_PROJECT_NAME")
+		c.projectErr = nil
 	}
 	return c, nil
 }

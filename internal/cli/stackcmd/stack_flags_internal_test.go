@@ -26,7 +26,8 @@ func TestService_neverTakesAShortNameForAnotherService(t *testing.T) {
 	}
 	want("db", "shop_db")
 	want("blog_db", "blog_db")
-	c.stack, c.projectErr = "", errors.New("invalid YAML")
+	c.stack = ""
+	c.projectErr = errors.New("invalid YAML")
 	want("db", "")
 	want("blog_db", "blog_db")
 	c.projectErr = nil

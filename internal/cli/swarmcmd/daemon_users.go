@@ -8,7 +8,7 @@ import (
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/daemon"
-	"github.com/skep/skep/internal/swarm/api/users"
+	"github.com/skep/skep/internal/swarm/access/users"
 	"github.com/skep/skep/internal/swarm/node"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
-	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/model/drainstatus"
 )
 
 func newDrainCommand() *cobra.Command {
@@ -120,8 +120,8 @@ func (d *nodeDrain) begin(ctx context.Context) (id string, err error) {
 
 // follow prints each new step of the drain, until nothing is under way. The status must be the same twice, because
 // the managers' components react to each other's changes with a short delay.
-func (d *nodeDrain) follow(ctx context.Context, id string) (drain.Status, error) {
-	var last drain.Status
+func (d *nodeDrain) follow(ctx context.Context, id string) (drainstatus.Status, error) {
+	var last drainstatus.Status
 	printed := map[string]bool{}
 	for backoff.Sleep(ctx, drainPollInterval) == nil {
 		status, err := d.daemon.DrainStatus(ctx, id)

@@ -14,7 +14,7 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
-	"github.com/skep/skep/internal/swarm/api/notify/receiver"
+	"github.com/skep/skep/internal/swarm/ops/notify/receiver"
 )
 
 // checkArrival follows each test, because some servers accept a message and then drop it.

@@ -14,7 +14,7 @@ import (
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/api/users"
+	"github.com/skep/skep/internal/swarm/access/users"
 )
 
 func newUserCommand() *cobra.Command {
@@ -51,7 +51,9 @@ func printUsers(out io.Writer, all []users.Status, now time.Time) error {
 	fmt.Fprintln(table, "NAME\tROLE\tSTACKS\tNETWORKS\tPORTS\tEXPIRES\tUID\tPROJECT MOUNTS")
 	list := func(items []string) string { return cmp.Or(strings.Join(items, ","), "-") }
 	for _, u := range all {
-		stacks, expires, uid := list(u.Stacks), expiryOf(&u.Record), "-"
+		stacks := list(u.Stacks)
+		expires := expiryOf(&u.Record)
+		uid := "-"
 		if u.SeesAll() {
 			stacks = "(all)"
 		}

@@ -17,7 +17,7 @@ import (
 	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/api/users"
+	"github.com/skep/skep/internal/swarm/access/users"
 )
 
 // userAddFlags are the unparsed flags of `skep user add`.

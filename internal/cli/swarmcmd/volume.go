@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -23,7 +24,7 @@ func newVolumeCommand() *cobra.Command {
 
 func newVolumeUseCommand() *cobra.Command {
 	return command.WithClient(&cobra.Command{
-		Use:   "use [flags] VOLUME NODE",
+		Use:   "use [flags] VOLUME NODE [OLDER_COPY]",
 		Short: "Make the copy of a volume on a node the current one",
 		Long: `Make the copy of a volume on a node the current one.
 
@@ -32,13 +33,32 @@ go back to an older copy. Tasks that mount the volume then run on NODE, which is
 hostname or an ID. No file is copied or deleted: the copy that was current stays as an
 older one. The command is refused while a task writes to that copy.
 
+If the copy has another name on NODE, give that too, as skep volume ls shows it. Its files
+are then copied into VOLUME, which needs room for them.
+
 VOLUME may be the absolute path of a directory.`,
 		Example: `  skep volume use shop_db n2
-  skep volume use /srv/uploads n2`,
-		Args: volumeFirst(2),
+  skep volume use /srv/uploads n2
+  skep volume use shop_db n2 shop_db.older-20270104-031500`,
+		Args: cobra.MatchAll(cobra.RangeArgs(2, 3), func(cmd *cobra.Command, args []string) error { return allVolumes(cmd, args[:1]) }),
 	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+		if len(args) == 3 {
+			return useOlderCopy(cmd.Context(), manager, args[0], args[1], strings.TrimPrefix(args[2], args[1]+"/"), cmd.OutOrStdout())
+		}
 		return useVolume(cmd.Context(), manager, args[0], args[1], cmd.OutOrStdout())
 	})
+}
+
+func useOlderCopy(ctx context.Context, manager *skepclient.Client, name, node, older string, out io.Writer) error {
+	result, err := manager.UseOlderCopy(ctx, name, node, older)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "%s on %s has the data of %s, which also stays. Tasks that mount it run there.\n", name, node, older)
+	if result.Older != "" {
+		fmt.Fprintf(out, "Its former data stays as %s.\n", words.Printable(result.Older))
+	}
+	return nil
 }
 
 func useVolume(ctx context.Context, manager *skepclient.Client, name, node string, out io.Writer) error {
@@ -50,10 +70,10 @@ func useVolume(ctx context.Context, manager *skepclient.Client, name, node strin
 	fmt.Fprintf(out, "The copy of %s on %s is the current one. Tasks that mount it run there.\n", name, node)
 	fmt.Fprintln(out, "No file was deleted; skep volume ls shows the other copies.")
 	staysAtHome := before.Current != nil && (before.Current.Node.Hostname == node || before.Current.Node.ID == node)
-	if s := before.Standby; s != nil && !s.Time.IsZero() && !staysAtHome {
+	if s := before.Standby; s != nil && s.Node != nil && !s.Time.IsZero() && !staysAtHome {
 		fmt.Fprintf(out, "Warning: that is not the standby, which has the data of %s and may be newer. It becomes the "+
-			"volume %s. To get its data, stop the service, and export and import that.\n",
-			s.TimeText(), localvolume.OlderName(name, s.Time))
+			"volume %s. To go on with that, stop the service, and run skep volume use %s %s %[2]s\n",
+			s.TimeText(), localvolume.OlderName(name, s.Time), name, nodeArgument(*s.Node))
 	}
 	if !resp.Verified {
 		fmt.Fprintf(out, "Warning: %s could not be asked whether it has the volume.\n", node)

@@ -19,7 +19,6 @@ import (
 	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
-	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -44,7 +43,8 @@ If the export breaks off, the exit status is 1, and an existing --output stays a
 	}, func(cmd *cobra.Command, manager *skepclient.Client, names []string) (err error) {
 		for i, ref := range names {
 			if on, name, _ := strings.Cut(ref, "/"); strings.Trim(on, ".") != "" && name != "" && on == cmp.Or(node, on) {
-				node, names[i] = on, name
+				node = on
+				names[i] = name
 			}
 		}
 		if err := allVolumes(cmd, names); err != nil {
@@ -197,12 +197,13 @@ func newVolumeFailoverCommand() *cobra.Command {
 		Short: "Continue from the standby of a volume",
 		Long: `Continue from the standby of a volume.
 
-Use it if the home of the data is lost. The standby that the label skep.standby has kept
-becomes the current copy, for all volumes that it has, and their services start there.
-It lacks what was written after its time, which skep volume ls shows. If the old home
-returns, its data is an older copy. The command is refused while the home has the data.
+Use it if the home of the data is lost or broken. The standby that the label skep.standby
+has kept becomes the current copy, for all volumes that it has, and their services start there.
+It lacks what was written after its time, which skep volume ls shows. The data of the old home
+is then an older copy. If the home is up, skep first stops its tasks, and tries a last sync.
 
-With --stack, all lost data of a stack fails over. The exit status is 1 if any is still lost.`,
+With --stack, all lost data of a stack fails over. The exit status is 1 if any is still lost.
+If none is lost, all data with a standby fails over.`,
 		Example: `  skep volume failover shop_data
   skep volume failover --stack shop`,
 		Args: volumeFirst(1),
@@ -215,9 +216,12 @@ With --stack, all lost data of a stack fails over. The exit status is 1 if any i
 			return err
 		}
 		used, err := manager.FailOverStack(cmd.Context(), stack)
+		if err == nil && len(used) == 0 {
+			used, err = manager.LeaveHomes(cmd.Context(), stack)
+		}
 		printFailovers(cmd.OutOrStdout(), used...)
 		if err == nil && len(used) == 0 {
-			fmt.Fprintf(cmd.OutOrStdout(), "No data of stack %s is lost. If a machine has just failed, wait until it is Down.\n", stack)
+			fmt.Fprintf(cmd.OutOrStdout(), "No data of stack %s is lost, and none has a standby.\n", stack)
 		}
 		return err
 	})
@@ -228,8 +232,11 @@ func printFailovers(out io.Writer, used ...volumestatus.Standby) {
 	for _, s := range used {
 		fmt.Fprintln(out, words.Printable(fmt.Sprintf("%s is now the home of %s, with the data of %s.",
 			s.Node, strings.Join(s.Volumes, ", "), s.TimeText())))
-		if slices.ContainsFunc(s.Volumes, localvolume.IsDirectory) {
-			fmt.Fprintln(out, "If that node had an older copy at one of these paths, it is now beside it, as PATH.older-TIME.")
+		if s.IsLossless {
+			fmt.Fprintln(out, "The former home has sent all its writes, so none is lost.")
+		}
+		for _, place := range s.Older {
+			fmt.Fprintln(out, words.Printable("The older copy that was there stays as "+place+"."))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package swarmcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,8 +93,16 @@ type volumeMove struct {
 }
 
 func (m *volumeMove) cancel(ctx context.Context) error {
+	before, _ := m.manager.Volume(ctx, m.name) // the request below reports the errors
 	if err := m.manager.CancelMove(ctx, m.name); err != nil {
 		return err
+	}
+	if op := before.Move; op != nil && op.Kind != localvolume.PlainMove {
+		fmt.Fprintf(m.out, "Canceled the %s of %s. Its services go on with the data as it is.\n", op.Kind, m.name)
+		if op.Error != "" {
+			fmt.Fprintln(m.out, "Warning: a part of that data may have been replaced. Nothing was deleted; see skep volume ls.")
+		}
+		return nil
 	}
 	fmt.Fprintf(m.out, "Canceled the move of %s. The data stays where it was.\n", m.name)
 	fmt.Fprintln(m.out, "If a drain or a constraint has caused the move, undo that too, or it will be tried again.")
@@ -132,9 +141,10 @@ func (m *volumeMove) run(ctx context.Context) error {
 		return errors.New(words.Printable(fmt.Sprintf("the move was undone, and %s stays on %s: %s",
 			m.name, moved.LastMove.From, moved.LastMove.Error)))
 	}
-	m.printResult(moved.LastMove, started.Volumes)
+	m.printResult(ctx, moved.LastMove, started.Volumes)
 	if moved.Standby != nil {
-		fmt.Fprintln(m.out, "Keep the older copy until skep volume ls shows the new standby: it may be the only other copy until then.")
+		fmt.Fprintln(m.out, "Keep the older copy until skep volume ls shows the new standby: it may be the only other copy until then. "+
+			"skep then removes an unchanged volume by itself.")
 	}
 	if m.stack != "" {
 		return nil // the stack's other data follows
@@ -174,13 +184,13 @@ func (m *volumeMove) follow(ctx context.Context, id string) (*volumestatus.Volum
 	}
 }
 
-func (m *volumeMove) printResult(result *volumestatus.MoveResult, names []string) {
+func (m *volumeMove) printResult(ctx context.Context, result *volumestatus.MoveResult, names []string) {
 	from := words.Printable(result.From.String())
 	fmt.Fprintf(m.out, "Moved %s to %s.\n", strings.Join(names, ", "), m.node)
 	var copies []string
 	for _, name := range names {
-		if localvolume.IsDirectory(name) {
-			fmt.Fprintf(m.out, "%s stays on %s as an older copy, until you delete it there.\n", name, from)
+		if place := m.placeOfCopy(ctx, name, result.From); localvolume.IsDirectory(place) {
+			fmt.Fprintf(m.out, "%s stays on %s as an older copy, until you delete it there.\n", words.Printable(place), from)
 		} else {
 			copies = append(copies, nodeArgument(result.From)+"/"+name)
 		}
@@ -188,6 +198,20 @@ func (m *volumeMove) printResult(result *volumestatus.MoveResult, names []string
 	if len(copies) > 0 {
 		fmt.Fprintf(m.out, "The older copy stays on %s. To remove it: docker volume rm %s\n", from, strings.Join(copies, " "))
 	}
+}
+
+// placeOfCopy returns the directory of a volume's older copy on a node if the volume is bound to one, and else its name.
+func (m *volumeMove) placeOfCopy(ctx context.Context, name string, n volumestatus.Node) string {
+	if localvolume.IsDirectory(name) {
+		return name
+	}
+	v, _ := m.manager.Volume(ctx, name) // the name is right for nearly all volumes
+	for _, c := range v.Copies {
+		if c.Node.ID == n.ID {
+			return cmp.Or(c.Place, name)
+		}
+	}
+	return name
 }
 
 // nodeArgument returns a name of a node that is safe to paste into a shell. Workers choose their hostnames.

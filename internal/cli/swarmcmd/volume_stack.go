@@ -73,7 +73,8 @@ func (m *volumeMove) cancelStack(ctx context.Context) error {
 	canceled := map[string]bool{}
 	for _, v := range all {
 		if v.MoveID != "" && !canceled[v.MoveID] {
-			m.name, canceled[v.MoveID] = v.Name, true
+			m.name = v.Name
+			canceled[v.MoveID] = true
 			err = errors.Join(err, m.cancel(ctx))
 		}
 	}
@@ -86,6 +87,9 @@ func (m *volumeMove) cancelStack(ctx context.Context) error {
 // namesToExport returns the data of a stack, or an error if that has several homes.
 func namesToExport(ctx context.Context, manager *skepclient.Client, stack string, out io.Writer) (names []string, err error) {
 	all, err := manager.StackVolumes(ctx, stack, "", false)
+	if err != nil {
+		return nil, err
+	}
 	byHome := map[string][]string{}
 	for _, v := range all {
 		if v.Empty {
@@ -98,12 +102,13 @@ func namesToExport(ctx context.Context, manager *skepclient.Client, stack string
 		}
 	}
 	if len(names) == 0 {
-		return nil, cmp.Or(err, fmt.Errorf("stack %s has no data yet", stack))
+		return nil, fmt.Errorf("stack %s has no data yet", stack)
 	}
 	if len(byHome) <= 1 {
 		return names, nil
 	}
-	advice, exports := "Export each home by itself:", ""
+	advice := "Export each home by itself:"
+	exports := ""
 	for _, home := range slices.Sorted(maps.Keys(byHome)) {
 		exports += fmt.Sprintf("\n  skep volume export -o %s-%s.tar %s", stack, home, strings.Join(byHome[home], " "))
 		moving, err := manager.StackVolumes(ctx, stack, home, false)

@@ -48,7 +48,7 @@ func TestGather_startsOneMoveForEachGroupAndSaysWhatStays(t *testing.T) {
 	wantPhrases(t, move.gather(t.Context()), "<nil>")
 	wantPhrases(t, &out, "Moving a, together with b,", "Moving d to n3", "c stays where it is: it is pinned")
 
-	script = scriptedManager{`200 [{"Name":"a","MoveID":"1"},{"Name":"b","MoveID":"1"},{"Name":"c"}]`, "204 ", ""}
+	script = scriptedManager{`200 [{"Name":"a","MoveID":"1"},{"Name":"b","MoveID":"1"},{"Name":"c"}]`, `200 {}`, "204 ", ""}
 	wantPhrases(t, move.cancelStack(t.Context()), "<nil>")
 	script = scriptedManager{`404 {"message":"page not found"}`}
 	wantPhrases(t, move.gather(t.Context()), "too old")

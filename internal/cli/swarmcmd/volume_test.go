@@ -111,7 +111,7 @@ The older copy stays on n1. To remove it: docker volume rm n1/db n1/wal
 }
 
 func TestVolumeUse_warnsOfAStandbyThatItPassesOver(t *testing.T) {
-	const volume = `200 {"Current":{"Node":{"Hostname":"n1"}},"Standby":{"Time":"2027-01-01T09:35:02Z"}}`
+	const volume = `200 {"Current":{"Node":{"Hostname":"n1"}},"Standby":{"Node":{"Hostname":"n3"},"Time":"2027-01-01T09:35:02Z"}}`
 	for node, warns := range map[string]bool{"n1": false, "n2": true} {
 		script := scriptedManager{volume, `200 {"Verified":true}`}
 		manager := script.connect(t)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -46,7 +47,15 @@ func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
 		for _, c := range v.Copies {
 			row(c, copyState(v, c, now), c.Services)
 		}
+		for _, c := range v.Renamed {
+			state := fmt.Sprintf("older copy of %s (%s)", v.Name, originOf(c, now))
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t-\n", words.Printable(c.Place), words.Printable(nodeLabel(c.Node)), words.Printable(state),
+				sizeLabel(c.Size))
+		}
 		for _, c := range v.Unrecorded {
+			if isRenamed(list, v.Name, c.Node) {
+				continue
+			}
 			state := string(volumestatus.Untracked)
 			if since := localvolume.OlderSince(v.Name); !since.IsZero() {
 				state = "older (data of " + timeAgo(since, now) + ")"
@@ -63,8 +72,12 @@ func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	if len(notes) > 0 {
+	answers := forecastLines(list)
+	if len(notes)+len(answers) > 0 {
 		fmt.Fprintln(out)
+	}
+	for _, line := range answers {
+		fmt.Fprintln(out, words.Printable(line))
 	}
 	for _, note := range notes {
 		fmt.Fprintln(out, words.Printable(strings.Join(subjects[note], ", ")+": "+note))
@@ -72,8 +85,23 @@ func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
 	return nil
 }
 
+// forecastLines returns what becomes of each stack that asks for a failover if a machine dies.
+func forecastLines(list []volumestatus.Volume) (lines []string) {
+	for _, v := range list {
+		if v.Forecast == nil || !v.Forecast.AsksForFailover || v.IsLost() {
+			continue
+		}
+		for _, text := range v.Forecast.Sentences() {
+			lines = lists.AppendNew(lines, "The "+v.Forecast.Title()+" "+text+".")
+		}
+	}
+	return lines
+}
+
 func volumeState(v volumestatus.Volume) string {
 	switch {
+	case v.Move != nil && v.Move.Kind != localvolume.PlainMove:
+		return fmt.Sprintf("%s on %s (%s)", v.Move.Kind, v.Move.To, v.Move.Phase)
 	case v.Move != nil && v.Move.IsCopying():
 		return fmt.Sprintf("moving to %s (%d%%)", v.Move.To, percentCopied(v.Move))
 	case v.Move != nil:
@@ -110,12 +138,28 @@ func copyState(v volumestatus.Volume, c *volumestatus.Copy, now time.Time) strin
 	case c.Origin == localvolume.Found:
 		return fmt.Sprintf("other (found %s)", timeAgo(c.Since, now))
 	}
-	return fmt.Sprintf("older (%s %s)", strings.ReplaceAll(string(c.Origin), "-", " "), timeAgo(c.Since, now))
+	return fmt.Sprintf("older (%s)", originOf(c, now))
+}
+
+// originOf says why and since when a copy is not the current one.
+func originOf(c *volumestatus.Copy, now time.Time) string {
+	if c.Origin == localvolume.OfStandby {
+		return "its standby of " + timeAgo(c.Since, now)
+	}
+	return strings.ReplaceAll(string(c.Origin), "-", " ") + " " + timeAgo(c.Since, now)
+}
+
+// isRenamed reports whether a volume of a node is listed as the older copy of another one.
+func isRenamed(list []volumestatus.Volume, name string, n volumestatus.Node) bool {
+	isIt := func(c *volumestatus.Copy) bool { return c.Place == name && c.Node.ID == n.ID }
+	return slices.ContainsFunc(list, func(v volumestatus.Volume) bool { return slices.ContainsFunc(v.Renamed, isIt) })
 }
 
 // volumeNotes returns what is wrong with a volume, and the ways out.
 func volumeNotes(v volumestatus.Volume, now time.Time) (notes []string) {
 	switch {
+	case v.Move != nil && v.Move.Error != "":
+		notes = append(notes, fmt.Sprintf("the %s cannot finish: %s", v.Move.Kind, v.Move.Error))
 	case v.Problem() != "":
 		notes = append(notes, "the data "+v.Problem()+". "+v.Ways.Sentence())
 	case v.Current == nil:

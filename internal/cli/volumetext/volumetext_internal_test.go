@@ -1,10 +1,12 @@
 package volumetext
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -77,5 +79,20 @@ func TestStandbyState_showsFailoverAuto(t *testing.T) {
 		if strings.Contains(got, "failover auto") != isAuto {
 			t.Errorf("%t: got %q", isAuto, got)
 		}
+	}
+}
+
+func TestForecastLines_haveEachAnswerOfAStackOnce(t *testing.T) {
+	answer := &forecast.Stack{Name: "shop", AsksForFailover: true, Losses: []forecast.Loss{
+		{Hostname: "n1", Outcome: forecast.Returns, Outage: time.Minute, UsualLoss: time.Second, MaxLoss: time.Hour},
+		{Hostname: "n2", Outcome: forecast.StaysDown, Obstacle: &forecast.Obstacle{Reason: "it is pinned", Remedy: "unpin it"}},
+	}}
+	v := volumestatus.Volume{State: localvolume.Placed, Current: &volumestatus.Copy{}, Forecast: answer}
+	want := []string{
+		"The stack shop is back within 1m if n1 dies, without its last writes: usually up to 1s, at most 1h.",
+		"The stack shop stays down if n2 dies: it is pinned; unpin it.",
+	}
+	if got := forecastLines([]volumestatus.Volume{v, v}); !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
 	}
 }

@@ -1,12 +1,14 @@
 package metrics
 
 import (
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/skep/skep/internal/swarm/manager"
+	"github.com/skep/skep/internal/swarm/model/forecast"
 )
 
 // gauges sends gauges with the same name and labels.
@@ -82,6 +84,36 @@ func collectVolumes(out chan<- prometheus.Metric, volumes manager.VolumeCounts) 
 		if !s.Time.IsZero() {
 			age.send(time.Since(s.Time).Seconds(), name, s.Node.String())
 			freeze.send(s.Frozen.Seconds(), name)
+		}
+	}
+}
+
+// collectForecasts has no series for the machines without which a stack goes on.
+func collectForecasts(out chan<- prometheus.Metric, answers []*forecast.Stack) {
+	down := newGauges(out, "swarm_forecast_stays_down", "1 if a stack or service would stay down without a node.",
+		"stack", "service", "node", "cause", "failover")
+	outage := newGauges(out, "swarm_forecast_outage_seconds", "The longest outage of one that would return by itself.",
+		"stack", "service", "node")
+	loss := newGauges(out, "swarm_forecast_loss_seconds", "The longest period of writes that it would lose.", "stack", "service", "node")
+	for _, answer := range answers {
+		stack := answer.Name
+		service := ""
+		if answer.IsService {
+			stack, service = service, stack
+		}
+		failover := "manual"
+		if answer.AsksForFailover {
+			failover = "auto"
+		}
+		// Two nodes with one hostname would give two series with the same labels.
+		for _, l := range slices.CompactFunc(slices.Clone(answer.Losses), func(a, b forecast.Loss) bool { return a.Hostname == b.Hostname }) {
+			node := strings.ToValidUTF8(l.Hostname, "\uFFFD")
+			if l.Obstacle != nil {
+				down.send(1, stack, service, node, string(l.Obstacle.Cause), failover)
+				continue
+			}
+			outage.send(l.Outage.Seconds(), stack, service, node)
+			loss.send(l.MaxLoss.Seconds(), stack, service, node)
 		}
 	}
 }

@@ -67,6 +67,7 @@ func (now swarm) Collect(out chan<- prometheus.Metric) {
 	collectNodes(out, l.EachNode)
 	collectServices(out, l.EachService)
 	collectVolumes(out, l.Volumes)
+	collectForecasts(out, l.Forecasts)
 	byState("swarm_manager_tasks_total", "Tasks by their state.", l.Tasks)
 	gauge("swarm_manager_services_total", "Services.", l.Services)
 	gauge("swarm_manager_networks_total", "Networks.", l.Networks)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/skep/skep/internal/daemon/metrics"
 	"github.com/skep/skep/internal/swarm/manager"
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -25,6 +26,10 @@ var leading = metrics.Swarm{ID: "s", NodeID: "n", Manager: true, CertificateFrom
 		{ID: "n2", Hostname: "b\xff", State: "down", Availability: "drain", DiskFull: true},
 	},
 	Managers: manager.ManagerCounts{Reachable: 7, Unreachable: 1},
+	Forecasts: []*forecast.Stack{{Name: "shop", AsksForFailover: true, Losses: []forecast.Loss{
+		{Hostname: "a", Outcome: forecast.Returns, Outage: time.Minute, MaxLoss: time.Hour},
+		{Hostname: "b\xff", Outcome: forecast.StaysDown, Obstacle: &forecast.Obstacle{Cause: forecast.NoImage}},
+	}}},
 	Volumes: manager.VolumeCounts{
 		Standbys: map[string]*volumestatus.Standby{
 			"data": {Node: &volumestatus.Node{Hostname: "c"}, Time: time.Unix(1, 0), Frozen: time.Second / 2, Stale: true},

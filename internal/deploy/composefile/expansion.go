@@ -107,7 +107,8 @@ func (e *expansion) define(tree any) {
 		}
 		own.measure(service)
 		d := e.definitions[name]
-		d.size, d.preStart = d.size+own.size, d.preStart+len(asList(service["pre_start"]))
+		d.size += own.size
+		d.preStart += len(asList(service["pre_start"]))
 		if base := own.expand(pathOf(service["extends"], "service")); base != "" {
 			d.bases = append(d.bases, base)
 		}
@@ -142,7 +143,8 @@ func (e *expansion) inherit(name string, visited map[string]bool) definition {
 	sum := e.definitions[name]
 	for _, base := range sum.bases {
 		inherited := e.inherit(base, visited)
-		sum.size, sum.preStart = sum.size+inherited.size, sum.preStart+inherited.preStart
+		sum.size += inherited.size
+		sum.preStart += inherited.preStart
 	}
 	return sum
 }

@@ -22,8 +22,10 @@ func numbered(n int, text string) string {
 }
 
 func TestLoad_refusesFilesThatExpandWithoutLimit(t *testing.T) {
-	const main, plain = "compose.yaml", "services: {a: {image: a}}"
-	large, doubling := strings.Repeat("x", 200_000), "A=xxxxxxxx\n"+numbered(40, "A=$A$A\n")
+	const main = "compose.yaml"
+	const plain = "services: {a: {image: a}}"
+	large := strings.Repeat("x", 200_000)
+	doubling := "A=xxxxxxxx\n" + numbered(40, "A=$A$A\n")
 	aliases := "x-a: &a " + large + "\nx-b: [" + numbered(5000, "*a,") + "]"
 	many := func(keys string) string { return "services:\n" + numbered(400, "  s#: {image: a, "+keys+"}\n") }
 	base := "  base: {user: " + large + "}"

@@ -30,7 +30,7 @@ func (p *Project) readSettings() (err error) {
 			label["skep."+name] = ""
 		}
 		problem := skeplabel.Check(skeplabel.OnService, nil, label)
-		if label[skeplabel.Failover] == skeplabel.FailoverAuto && settings["standby"] == nil {
+		if skeplabel.IsAutomatic(label[skeplabel.Failover]) && settings["standby"] == nil {
 			problem = errors.New("an automatic failover needs a standby; add standby: 1m beside it")
 		}
 		if !slices.Contains(settingNames(), name) {
@@ -47,7 +47,8 @@ func (p *Project) readSettings() (err error) {
 // checkSettingsKey refuses SettingsKey where it is misspelled, misplaced or no mapping. tree is the part of d at path.
 func (p *Project) checkSettingsKey(d document, tree any, path ...string) (err error) {
 	for _, key := range slices.Sorted(maps.Keys(asMap(tree))) {
-		value, at := asMap(tree)[key], append(slices.Clone(path), key)
+		value := asMap(tree)[key]
+		at := append(slices.Clone(path), key)
 		switch {
 		case !meansSettings(key, value):
 			err = errors.Join(err, p.checkSettingsKey(d, value, at...))

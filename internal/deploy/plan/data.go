@@ -158,14 +158,22 @@ func (p *planner) listData(service *draft) {
 		}
 		if entry := p.entry(m.Name); service.waits() || entry.Upload != nil {
 			entry.addService(service)
+			entry.followForecast(p.have.Homes.Indispensable)
 		}
 	}
+}
+
+// followForecast withdraws the promise of a failover if the stack cannot do without the node of the data.
+func (v *Volume) followForecast(indispensable []string) {
+	isIndispensable := func(node string) bool { return slices.Contains(indispensable, node) }
+	v.StaysDown = isIndispensable(v.Planned) || slices.ContainsFunc(v.Nodes, isIndispensable)
+	v.FailsOver = v.FailsOver && !v.StaysDown
 }
 
 // addService adds a service that depends on the data. The data fails over only if all such services ask for that. If its
 // node is down already, the plan promises no failover: the node may have had no lease.
 func (v *Volume) addService(service *draft) {
-	isAuto := service.Spec.Labels[skeplabel.Failover] == skeplabel.FailoverAuto
+	isAuto := skeplabel.IsAutomatic(service.Spec.Labels[skeplabel.Failover])
 	v.FailsOver = isAuto && !v.Down && (v.FailsOver || len(v.Services) == 0)
 	v.Services = appendNew(v.Services, service.Spec.Name)
 }

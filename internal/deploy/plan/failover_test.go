@@ -28,19 +28,27 @@ func TestNew_checksTheNodesOfAFailover(t *testing.T) {
 		{"n3", "", "!WARNING"},
 		{"n1", "", "no majority"}, // the home
 		{"n3 n2", "", "no majority"},
-		{"n3", "n2", "no majority"},
+		{"n3", "n2", "stays down if n1 dies"},
 		{"n3", "n3", "n3 is too old"},
 		{"", "n1", "n1 is too old"},
 		{"", "n3 n2", "is too old"},
 		{"", "n2", "!refused"},
 	} {
 		m := newMachines(t, nil)
-		m.managers, m.withoutLeases = strings.Fields(c.managers), strings.Fields(c.old)
+		m.managers = strings.Fields(c.managers)
+		m.withoutLeases = strings.Fields(c.old)
 		m.want(autoFailover+database, c.want)
 	}
 	m := newMachines(t, nil).want(autoFailover + database).apply("n1")
 	m.withoutLeases = []string{"n1"}
 	m.want(autoFailover+strings.Replace(database, "image: a", "image: b", 1), "!refused")
+}
+
+func TestNew_saysWhyAStackWouldStayDown(t *testing.T) {
+	const pinned = "  proxy: {image: a, deploy: {placement: {constraints: [node.hostname==n2]}}}"
+	newMachines(t, nil).want(autoFailover+database+pinned, "WARNING the stack stays down if n2 dies: no other node can run shop_proxy")
+	const large = "volumes: {db: }\nservices:\n  db: {image: a, volumes: ['db:/d'], deploy: {resources: {reservations: {memory: 2500m}}}}"
+	newMachines(t, nil).want(autoFailover+large, "WARNING the stack stays down if n3 dies", "!is back", "!fails over")
 }
 
 func TestNew_refusesAWriterThatCannotBeFenced(t *testing.T) {

@@ -20,8 +20,9 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -35,14 +36,20 @@ func (m *machines) askManagers(want *stack.Stack) {
 	if !m.ChoosesHomes() {
 		return
 	}
-	in := homeplan.Input{HomesRequest: plan.HomesRequest(want, &m.State), Stack: want.Name, View: m.view()}
+	state := m.store()
+	in := homeplan.Input{HomesRequest: plan.HomesRequest(want, &m.State), Stack: want.Name, View: state.View()}
 	for _, spec := range in.Services {
 		in.Add(m.stored(spec))
 	}
 	if !m.User.IsAdmin() {
 		in.LimitToStack()
 	}
-	in.Found, in.Preview = map[string][]volumestatus.Found{}, scheduler.New(scheduler.Config{}).Preview(in.View, time.Now())
+	in.Found = map[string][]volumestatus.Found{}
+	previews := scheduler.New(scheduler.Config{})
+	in.Preview = previews.Preview(in.View, time.Now())
+	in.Forecast = func(planned []*swarmv1.Service, homes map[string]string) ([]*forecast.Stack, error) {
+		return previews.ForecastAfter(state, in.View, planned, homes, time.Now())
+	}
 	for _, name := range in.Questions(nil) {
 		for _, n := range m.NodeList {
 			f := m.found[n.ID+name]
@@ -61,8 +68,8 @@ func (m *machines) stored(spec swarm.ServiceSpec) *swarmv1.ServiceSpec {
 	return stored
 }
 
-// view returns a store with the nodes, services, tasks and records. n1 has 1 GiB of memory, n2 has 2, and so on.
-func (m *machines) view() *store.View {
+// store returns a store with the nodes, services, tasks and records. n1 has 1 GiB of memory, n2 has 2, and so on.
+func (m *machines) store() *store.Store {
 	s := storetest.New(m.t)
 	can := extension.Capabilities{Skep: true, Socket: true, Compose: true, MovesVolumes: true, StackData: true, Networks: true}
 	err := s.Update(m.t.Context(), func(tx *store.Tx) (err error) {
@@ -73,7 +80,7 @@ func (m *machines) view() *store.View {
 				role = swarmv1.NodeRole_MANAGER
 			}
 			err = errors.Join(err, tx.Create(&swarmv1.Node{
-				Id: n.ID, Role: role, Spec: &swarmv1.NodeSpec{}, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY},
+				Id: n.ID, Role: role, Spec: &swarmv1.NodeSpec{DesiredRole: role}, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY},
 				Description: &swarmv1.NodeDescription{
 					Hostname: n.ID, Resources: &swarmv1.Resources{MemoryBytes: int64(i+1) << 30},
 					Engine: &swarmv1.EngineDescription{EngineVersion: n.Description.Engine.EngineVersion, Plugins: can.Plugins()},
@@ -89,17 +96,18 @@ func (m *machines) view() *store.View {
 			err = errors.Join(err, tx.Create(task))
 		}
 		for _, v := range m.Data {
-			r, node := &localvolume.Record{Name: v.Name, Owner: v.Owner}, v.Current.Node.ID
+			r := &localvolume.Record{Name: v.Name, Owner: v.Owner}
+			node := v.Current.Node.ID
 			r.Place(localvolume.Node{ID: node, Hostname: node}, true)
 			r.Token = m.found[node+v.Name].Token
-			err = errors.Join(err, volumes.Put(tx, r))
+			err = errors.Join(err, records.Put(tx, r))
 		}
 		return err
 	})
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	return s.View()
+	return s
 }
 
 func TestNew_givesNewDataOneHomeWithRoomForAllServices(t *testing.T) {
@@ -136,7 +144,8 @@ func TestNew_refusesAWriterFromASecondStack(t *testing.T) {
 	m.Here.Dir = "/srv/renamed"
 	for token, want := range map[string]string{"1a2b-3c4d-5e": "writes to as /srv/shop/data", "fuse": "!refused"} {
 		same := volumestatus.Found{Exists: true, KeepsData: true, Token: token}
-		m.found["n1/srv/shop/data"], m.found["n1/srv/renamed/data"] = same, same
+		m.found["n1/srv/shop/data"] = same
+		m.found["n1/srv/renamed/data"] = same
 		m.want(web("volumes: ['./data:/d']"+shares), want)
 	}
 }
@@ -161,7 +170,8 @@ func TestNew_keepsThePinsAndAddsNoPathsWhileAManagerIsOld(t *testing.T) {
 	m := newMachines(t, nil).onNode("n1").want(file).apply("n1")
 	spec := m.Services[0].Spec
 	delete(spec.Labels, string(skeplabel.DataPaths))
-	spec.Labels["skep-deploy.pinned"], spec.TaskTemplate.Placement.Constraints = "true", []string{"node.hostname==n1"}
+	spec.Labels["skep-deploy.pinned"] = "true"
+	spec.TaskTemplate.Placement.Constraints = []string{"node.hostname==n1"}
 	m.NodeList[2].ManagerStatus = &swarm.ManagerStatus{}
 	m.want(file, "!update").want(mounting("./data:/d", "named:/n"), "!refused")
 	m.want(mounting("./data:/d", "./logs:/l"), "refused", "upgrade all managers first")

@@ -55,7 +55,8 @@ func (p *planner) abandonedNetworks(spec swarm.ServiceSpec, deployed *swarm.Serv
 
 // interruption returns why the update to a spec interrupts a service and what prevents that, or "".
 func (p *planner) interruption(spec swarm.ServiceSpec, deployed *swarm.Service) string {
-	old, s := p.asManagersSee(deployed.Spec), p.asManagersSee(spec)
+	old := p.asManagersSee(deployed.Spec)
+	s := p.asManagersSee(spec)
 	running := p.runningReplicas(deployed)
 	if replicated := skeplabel.KeepReplicas(s.GetSpec(), old.GetSpec()).GetReplicated(); replicated != nil {
 		running = min(running, replicated.GetReplicas())

@@ -21,7 +21,8 @@ func release(number, keys string) string {
 }
 
 func TestNew_saysWhichUpdateInterruptsAService(t *testing.T) {
-	const none, onlyUploads = "!interrupted", "A database needs that, also SQLite. Only if two tasks may share all"
+	const none = "!interrupted"
+	const onlyUploads = "A database needs that, also SQLite. Only if two tasks may share all"
 	for _, c := range []struct {
 		keys    string
 		running int

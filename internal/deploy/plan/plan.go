@@ -12,11 +12,11 @@ import (
 
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 // Action is what a deploy does with an object.
@@ -70,6 +70,8 @@ type Volume struct {
 	// Services wait if the node fails, or go on at the standby if FailsOver is set.
 	Services  []string `json:",omitempty"`
 	FailsOver bool     `json:",omitempty"`
+	// StaysDown is set in place of FailsOver if the managers say that the stack would not return without the node.
+	StaysDown bool `json:",omitempty"`
 	// ChosenID is the ID of the node that the deploy makes the home before it changes services, or empty.
 	ChosenID string        `json:"-"`
 	Upload   *stack.Upload `json:"-"`
@@ -84,7 +86,7 @@ type State struct {
 	Networks []network.Summary
 	Contents []Stored
 	// Images has an entry for each image that the stack names or builds, except those that services keep.
-	Images map[string]serviceimage.Check
+	Images map[string]wire.ImageCheck
 	// Volumes says where the data of each volume is, by name. It is nil if the swarm cannot say that.
 	Volumes map[string]Volume
 	// Homes is the managers' answer to [HomesRequest]. It is zero unless they choose homes.

@@ -12,9 +12,9 @@ import (
 	"github.com/skep/skep/internal/deploy/composefile/composetest"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
-	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 // world is a swarm that carries plans out at once.
@@ -29,7 +29,7 @@ func newWorld(t *testing.T) *world {
 	w := &world{t: t, data: map[string]string{}}
 	w.Target, w.Volumes = stack.Target{Skep: true, Nodes: 3}, map[string]plan.Volume{}
 	w.Deployed = map[string]swarm.ServiceSpec{}
-	w.Images = map[string]serviceimage.Check{"a": {Found: true}, "b": {Found: true}}
+	w.Images = map[string]wire.ImageCheck{"a": {Found: true}, "b": {Found: true}}
 	return w
 }
 
@@ -141,7 +141,7 @@ func TestNew_givesNewDataANewVersionAndShowsNeither(t *testing.T) {
 func TestNew_followsWhatTheNameOfAnImageMeans(t *testing.T) {
 	const digest = "sha256:0123456789012345678901234567890123456789012345678901234567890123"
 	w := newWorld(t).deploy(web(""))
-	for want, check := range map[string]serviceimage.Check{
+	for want, check := range map[string]wire.ImageCheck{
 		"keep service shop_web": {Found: true, Digest: digest},
 		"restarts ~ Image: a:latest -> a@" + digest: {
 			Found: true, Digest: digest, Outdated: []string{"shop_web"},
@@ -152,7 +152,7 @@ func TestNew_followsWhatTheNameOfAnImageMeans(t *testing.T) {
 		w.Images["a"] = check
 		w.want(web(""), want)
 	}
-	w.Images["c"] = serviceimage.Check{Error: "no such tag"}
+	w.Images["c"] = wire.ImageCheck{Error: "no such tag"}
 	w.want("services: {web: {image: c}}", "refused: service shop_web: image c: no such tag")
 }
 
@@ -284,7 +284,7 @@ func TestNew_refusesOtherOptionsForAVolume(t *testing.T) {
 
 func TestNew_keepsAnImageWithThePolicyMissing(t *testing.T) {
 	w := newWorld(t).deploy(web(""))
-	w.Images["a"] = serviceimage.Check{Found: true, Outdated: []string{"shop_web"}}
+	w.Images["a"] = wire.ImageCheck{Found: true, Outdated: []string{"shop_web"}}
 	w.want(web("pull_policy: missing"), "keep service shop_web")
 	w.want(web("pull_policy: missing, user: www"), "restarts ~ Image: a -> a as it was built")
 }
@@ -302,7 +302,7 @@ func TestNew_sendsAnUnchangedTaskAsTheSwarmHasIt(t *testing.T) {
 func TestNew_saysThatPullDoesNotRepeatABuild(t *testing.T) {
 	const file = "services: {web: {build: {context: ., dockerfile_inline: FROM a, pull: true}}}"
 	w := newWorld(t)
-	w.Images[w.want(file, "build image").Builds[0]] = serviceimage.Check{Found: true}
+	w.Images[w.want(file, "build image").Builds[0]] = wire.ImageCheck{Found: true}
 	w.want(file, "is not built again")
 }
 

@@ -82,13 +82,16 @@ func (p *planner) checkSpec(spec swarm.ServiceSpec, facts access.Facts) error {
 // checkSpecFor leaves out secrets and configs: the plan has refused those that the user does not see.
 func (p *planner) checkSpecFor(u *access.User, spec swarm.ServiceSpec, facts access.Facts) error {
 	stored, err := p.stored(spec)
-	if container := stored.GetTask().GetContainer(); err == nil && container != nil {
+	if err != nil {
+		return err
+	}
+	if container := stored.GetTask().GetContainer(); container != nil {
 		container.Secrets, container.Configs = nil, nil
 	}
 	if old := p.existing(spec.Name); old != nil {
 		facts.Stored = p.storedService(old.Spec).GetSpec()
 	}
-	return cmp.Or(err, access.CheckService(u, stored, facts))
+	return access.CheckService(u, stored, facts)
 }
 
 // facts returns the networks that the swarm has or will have, by name, and the specs of the stack.

@@ -16,7 +16,8 @@ func TestPlans_pointToSnapshotsOnlyIfADatabaseGetsAnotherImage(t *testing.T) {
 		"volumes: ['db:/d']": true, "": false, "volumes: ['db:/d:ro']": false, "volumes: ['db:/d'], scale: 2": false,
 	} {
 		for _, image := range []string{"a", "b"} {
-			w, changed := newWorld(t).deploy(file("a", keys)), file(image, "user: app, "+keys)
+			w := newWorld(t).deploy(file("a", keys))
+			changed := file(image, "user: app, "+keys)
 			advises := strings.Contains(strings.Join(w.want(changed).Notes, ""), "skep snapshot create shop")
 			warns := strings.Contains(strings.Join(w.wantRollback(releaseOf(t, changed)).Warnings, ""), "skep snapshot ls shop")
 			if want := isDatabase && image == "b"; advises != want || warns != want {
@@ -50,14 +51,16 @@ func TestPlans_refuseAStackDuringItsRestore(t *testing.T) {
 
 func TestNew_letsADeployerOptOutOfSnapshots(t *testing.T) {
 	w := newWorld(t)
-	w.LikeCompose, w.User = true, &access.User{Role: access.Deployer, Stacks: []string{"shop"}}
+	w.LikeCompose = true
+	w.User = &access.User{Role: access.Deployer, Stacks: []string{"shop"}}
 	w.deploy(`
 x-skep: {snapshot: false}
 services:
   agent: {image: a, deploy: {mode: global}}
   db: {image: a, volumes: ['cache:/c'], deploy: {labels: {skep.snapshot: true}}}
 volumes: {cache: {labels: {skep.snapshot: false}}}`)
-	agent, db := w.Deployed["shop_agent"], w.Deployed["shop_db"]
+	agent := w.Deployed["shop_agent"]
+	db := w.Deployed["shop_db"]
 	cache := db.TaskTemplate.ContainerSpec.Mounts[0].VolumeOptions
 	if agent.Labels[skeplabel.Snapshot] != "false" || db.Labels[skeplabel.Snapshot] != "true" || cache.Labels[skeplabel.Snapshot] != "false" {
 		t.Errorf("got the labels %v, %v and %v", agent.Labels, db.Labels, cache.Labels)

@@ -96,6 +96,9 @@ func (v Volume) String() string {
 	if len(names) == 0 {
 		return text
 	}
+	if v.StaysDown {
+		return fmt.Sprintf("%s; without %s, the stack stays down", text, node)
+	}
 	return fmt.Sprintf("%s; without %s, %s %s", text, node, words.List(names), verb)
 }
 

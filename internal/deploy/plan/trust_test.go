@@ -20,7 +20,8 @@ import (
 // forge stores a service as a deployer can: with any label, and with volumes of the stack.
 func (m *machines) forge(name, label string, volumes ...string) swarm.ServiceSpec {
 	spec := swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "a"}}}
-	spec.Name, spec.Labels = name, map[string]string{stack.Label: "shop", projectpath.Label: label}
+	spec.Name = name
+	spec.Labels = map[string]string{stack.Label: "shop", projectpath.Label: label}
 	for _, v := range volumes {
 		c := spec.TaskTemplate.ContainerSpec
 		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: v, Target: "/" + v})
@@ -128,7 +129,8 @@ func TestNewRollback_runsNoJobThatAClientHasListed(t *testing.T) {
 
 func TestNewRollback_givesAServiceOfAnAdminNoConfigOfADeployer(t *testing.T) {
 	const configs = "\nconfigs: {script: {content: x}}"
-	powerful, plain := web("configs: [script], cap_add: [SYS_ADMIN]")+configs, web("configs: [script], ports: ['80:80']")+configs
+	powerful := web("configs: [script], cap_add: [SYS_ADMIN]") + configs
+	plain := web("configs: [script], ports: ['80:80']") + configs
 	for _, c := range []struct{ recorded, current, want string }{
 		{powerful, plain, "refused: service shop_web has settings that need an admin, and config shop_script was changed"},
 		{powerful, powerful, "WARNING config shop_script was changed"},

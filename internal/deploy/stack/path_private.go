@@ -17,21 +17,26 @@ const othersRead = 0o004
 // shows the latter, so only a difference from it counts as a choice. Without a choice, a deployed copy stays as it is,
 // and a deploy from another checkout restarts nothing.
 func (w *workload) chooseAccess(f *mountedFile, info fs.FileInfo) {
-	checkout, own := w.checkout(), accessOf(info, f.Name)
-	isClosed, isTracked := own.Mode&othersRead == 0, w.target.Tracked[f.key]
+	checkout := w.checkout()
+	own := accessOf(info, f.Name)
+	isClosed := own.Mode&othersRead == 0
+	isTracked := w.target.Tracked[f.key]
 	f.isPrivate = isClosed && checkout.Mode&othersRead != 0
 	lacksMode := isTracked || w.project.IsPasted || runtime.GOOS == "windows"
 	kind, deployed := w.deployedCopy(f.Name)
 	switch {
 	case kind == Config: // to make it a secret would restart an unchanged service
 	case f.isPrivate:
-		f.kind, f.fileAccess = Secret, own
+		f.kind = Secret
+		f.fileAccess = own
 		wasPrivate := kind == Secret && deployed.Mode&othersRead == 0
 		if wasPrivate && own.UID == checkout.UID && own.GID == checkout.GID {
-			f.UID, f.GID = deployed.UID, deployed.GID
+			f.UID = deployed.UID
+			f.GID = deployed.GID
 		}
 	case kind == Secret && (isClosed || lacksMode):
-		f.kind, f.fileAccess = Secret, deployed
+		f.kind = Secret
+		f.fileAccess = deployed
 	case kind == Secret, isClosed && !isTracked: // it may be a key, or a page that any user of the container must read
 		f.kind = Secret
 	}

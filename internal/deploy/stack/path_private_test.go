@@ -32,7 +32,8 @@ func (c checkout) deploy(t *testing.T, deployed map[string]swarm.ServiceSpec) {
 	}
 	text := "secrets: {key: {file: tls/site.key}}\nservices: {web: {image: a, " + c.keys + "}}"
 	dir := composetest.Write(t, map[string]string{"compose.yaml": text, "tls/site.key": "k"})
-	file, key := filepath.Join(dir, "compose.yaml"), filepath.Join(dir, "tls/site.key")
+	file := filepath.Join(dir, "compose.yaml")
+	key := filepath.Join(dir, "tls/site.key")
 	project, err := composefile.Load(t.Context(), composefile.Options{Name: "shop", Directory: dir})
 	err = errors.Join(err, os.Chmod(file, 0o644&^c.umask), os.Chown(file, c.account, 0), os.Chmod(key, c.mode), os.Chown(key, c.owner, 0))
 	if err != nil {
@@ -47,7 +48,8 @@ func (c checkout) deploy(t *testing.T, deployed map[string]swarm.ServiceSpec) {
 		t.Fatal(err)
 	}
 	deployed["shop_web"] = s.Services[0].Spec
-	got, container := "", s.Services[0].Spec.TaskTemplate.ContainerSpec
+	got := ""
+	container := s.Services[0].Spec.TaskTemplate.ContainerSpec
 	for _, r := range container.Secrets {
 		got += fmt.Sprintf("secret %s %o", r.File.UID, r.File.Mode)
 	}

@@ -17,7 +17,8 @@ import (
 // stopped one does with docker compose up.
 func (w *workload) keepReplicas() {
 	deployed := w.target.Deployed[w.spec.Name]
-	wanted, current := w.spec.Mode.Replicated, deployed.Mode.Replicated
+	wanted := w.spec.Mode.Replicated
+	current := deployed.Mode.Replicated
 	if wanted == nil || current == nil || current.Replicas == nil {
 		return
 	}

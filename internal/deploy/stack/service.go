@@ -128,8 +128,8 @@ func (w *workload) addStackLabels() {
 			w.spec.Labels[label] = cmp.Or(w.spec.Labels[label], value)
 		}
 	}
-	wasAuto := w.target.Deployed[w.spec.Name].Labels[skeplabel.Failover] == skeplabel.FailoverAuto
-	if w.spec.Labels[skeplabel.Failover] == skeplabel.FailoverAuto && !wasAuto && !w.target.ChoosesHomes() {
+	wasAuto := skeplabel.IsAutomatic(w.target.Deployed[w.spec.Name].Labels[skeplabel.Failover])
+	if skeplabel.IsAutomatic(w.spec.Labels[skeplabel.Failover]) && !wasAuto && !w.target.ChoosesHomes() {
 		w.translator.refuse("a manager is too old for an automatic failover; upgrade it first", "services", w.Name)
 	}
 }

@@ -35,7 +35,8 @@ func serveOne(t *testing.T, config *tls.Config, h dockerapi.Handler) (dial dialF
 		dial = func(context.Context) (net.Conn, error) { return tls.Dial("unix", path, config) }
 	}
 	s := dockerapi.NewServer(dockerapi.NewHandler(options(), routes{route("GET", "/x", h)}), slog.New(slog.DiscardHandler))
-	s.MaxConnections, s.Grace = 1, time.Second
+	s.MaxConnections = 1
+	s.Grace = time.Second
 	ctx, stop := context.WithCancel(t.Context())
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = s.Serve(ctx, l) })

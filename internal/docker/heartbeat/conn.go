@@ -10,6 +10,8 @@
 package heartbeat
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -31,12 +33,20 @@ const (
 	silenceLimit = 30 * time.Second
 	maxPayload   = 32 << 10 // bytes
 	window       = 128      // data frames
+	headerSize   = 3        // bytes
 
 	frameHeartbeat = 'H'
 	frameData      = 'D' // without a payload, the end of the sender's data
 	frameAck       = 'A' // the application has read one data frame
 	frameClose     = 'C' // the receiver closes the connection
 )
+
+// batch is the number of frames that are handled together if they are at hand. Each system call, and each switch to another
+// goroutine, costs more than copying a frame.
+const batch = 8
+
+// ackBatch is the number of acknowledgements that are sent together. It leaves the sender most of its window.
+const ackBatch = window / 4
 
 var (
 	errSilent = fmt.Errorf("the other end has not answered for %s", silenceLimit)
@@ -55,13 +65,15 @@ type Conn struct {
 	complete atomic.Bool   // the peer has called CloseWrite, and all its data was read
 	unacked  chan struct{} // has an element for each data frame that the peer has not acknowledged
 
-	sending sync.Mutex // keeps frames whole, and guards frame
-	frame   []byte
+	spare chan []byte // has payloads that were delivered, for their memory
+
+	sending sync.Mutex // keeps frames whole, and guards frames
+	frames  []byte
 }
 
 // New returns a connection on top of wire. The caller must call Run and Close.
 func New(wire net.Conn) *Conn {
-	c := &Conn{wire: wire, unacked: make(chan struct{}, window)}
+	c := &Conn{wire: wire, unacked: make(chan struct{}, window), spare: make(chan []byte, 4*batch)}
 	c.Conn, c.delivery = net.Pipe()
 	c.open, c.end = context.WithCancelCause(context.Background())
 	return c
@@ -87,10 +99,11 @@ func (c *Conn) Run(frames io.Reader) {
 
 // receive reads frames, and returns why they have ended. It blocks only on the wire.
 func (c *Conn) receive(frames io.Reader, received chan<- []byte) error {
+	frames = bufio.NewReaderSize(frames, 4*maxPayload)
 	silence := time.AfterFunc(silenceLimit, func() { c.abort(errSilent) })
 	defer silence.Stop()
 	for {
-		kind, payload, err := readFrame(frames)
+		kind, payload, err := c.readFrame(frames)
 		switch {
 		case errors.Is(err, io.EOF) || kind == frameClose:
 			return errCut
@@ -107,35 +120,71 @@ func (c *Conn) receive(frames io.Reader, received chan<- []byte) error {
 	}
 }
 
-func readFrame(frames io.Reader) (kind byte, payload []byte, err error) {
-	var header [3]byte
-	if _, err = io.ReadFull(frames, header[:]); err == nil {
-		payload = make([]byte, binary.BigEndian.Uint16(header[1:]))
-		_, err = io.ReadFull(frames, payload)
+func (c *Conn) readFrame(frames io.Reader) (kind byte, payload []byte, err error) {
+	var header [headerSize]byte
+	if _, err := io.ReadFull(frames, header[:]); err != nil {
+		return header[0], nil, err
 	}
+	length := int(binary.BigEndian.Uint16(header[1:]))
+	if length > 0 && len(c.spare) > 0 { // nothing else takes from spare
+		payload = <-c.spare
+	}
+	payload = slices.Grow(payload[:0], length)[:length]
+	_, err = io.ReadFull(frames, payload)
 	return header[0], payload, err
 }
 
 // deliver passes the received data to Read.
 func (c *Conn) deliver(received <-chan []byte) {
 	defer c.delivery.Close()
+	var data, acks []byte
+	var frames int // in data
 	for payload := range received {
-		if len(payload) == 0 {
+		isEnd := len(payload) == 0
+		if !isEnd {
+			data = append(data, payload...)
+			frames++
+			select {
+			case c.spare <- payload:
+			default:
+			}
+		}
+		if !isEnd && frames < batch && len(received) > 0 {
+			continue
+		}
+		if frames > 0 {
+			if _, err := c.delivery.Write(data); err == nil {
+				acks = append(acks, bytes.Repeat(appendFrame(nil, frameAck, nil), frames)...)
+			}
+		}
+		data = data[:0]
+		frames = 0
+		if isEnd {
 			c.complete.Store(true)
 			return
 		}
-		if _, err := c.delivery.Write(payload); err == nil {
-			_ = c.send(frameAck, nil)
+		if len(acks) >= ackBatch*headerSize {
+			_ = c.sendFrames(func(to []byte) []byte { return append(to, acks...) })
+			acks = acks[:0]
 		}
 	}
 }
 
+func appendFrame(to []byte, kind byte, payload []byte) []byte {
+	to = binary.BigEndian.AppendUint16(append(to, kind), uint16(len(payload)))
+	return append(to, payload...)
+}
+
 func (c *Conn) send(kind byte, payload []byte) error {
+	return c.sendFrames(func(to []byte) []byte { return appendFrame(to, kind, payload) })
+}
+
+// sendFrames sends the frames that add appends, in one write.
+func (c *Conn) sendFrames(add func(to []byte) []byte) error {
 	c.sending.Lock()
 	defer c.sending.Unlock()
-	header := binary.BigEndian.AppendUint16(append(c.frame[:0], kind), uint16(len(payload)))
-	c.frame = append(header, payload...) //nolint:gocritic // header is the beginning of c.frame
-	_, err := c.wire.Write(c.frame)
+	c.frames = add(c.frames[:0])
+	_, err := c.wire.Write(c.frames)
 	return err
 }
 
@@ -153,28 +202,37 @@ func (c *Conn) Read(p []byte) (int, error) {
 }
 
 func (c *Conn) Write(p []byte) (n int, err error) {
-	for payload := range slices.Chunk(p, maxPayload) {
-		select {
-		case c.unacked <- struct{}{}:
-		case <-c.open.Done():
+	for part := range slices.Chunk(p, batch*maxPayload) {
+		for range slices.Chunk(part, maxPayload) {
+			select {
+			case c.unacked <- struct{}{}:
+			case <-c.open.Done():
+			}
 		}
-		if err := c.sendData(payload); err != nil {
+		if c.open.Err() != nil {
+			return n, context.Cause(c.open)
+		}
+		err := c.sendFrames(func(to []byte) []byte {
+			for payload := range slices.Chunk(part, maxPayload) {
+				to = appendFrame(to, frameData, payload)
+			}
+			return to
+		})
+		if err != nil {
 			return n, err
 		}
-		n += len(payload)
+		n += len(part)
 	}
 	return n, nil
 }
 
-func (c *Conn) sendData(payload []byte) error {
+// CloseWrite marks the written data as complete.
+func (c *Conn) CloseWrite() error {
 	if c.open.Err() != nil {
 		return context.Cause(c.open)
 	}
-	return c.send(frameData, payload)
+	return c.send(frameData, nil)
 }
-
-// CloseWrite marks the written data as complete.
-func (c *Conn) CloseWrite() error { return c.sendData(nil) }
 
 // Close ends the connection without blocking. The wire stays open until the peer has received all written data, or
 // is silent: a heartbeat that arrives at a closed socket makes TCP discard what it has not sent yet.

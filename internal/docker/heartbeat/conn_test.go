@@ -25,7 +25,11 @@ func withLink(t *testing.T, test func(*testing.T, *link)) {
 	synctest.Test(t, func(t *testing.T) {
 		wireA, nearA := net.Pipe()
 		wireB, nearB := net.Pipe()
-		l := &link{a: heartbeat.New(wireA), b: heartbeat.New(wireB), close: func() { _, _ = nearA.Close(), nearB.Close() }}
+		l := &link{a: heartbeat.New(wireA), b: heartbeat.New(wireB)}
+		l.close = func() {
+			_ = nearA.Close()
+			_ = nearB.Close()
+		}
 		l.cut(0)
 		go l.relay(nearA, nearB)
 		go l.relay(nearB, nearA)

@@ -2,7 +2,6 @@ package heartbeat
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"io"
 	"net"
@@ -35,7 +34,10 @@ func Dial(ctx context.Context, dial func(context.Context) (net.Conn, error)) (ne
 	switch {
 	case err != nil:
 		_ = wire.Close()
-		return nil, cmp.Or(ctx.Err(), err)
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		return nil, err
 	case resp.StatusCode == http.StatusSwitchingProtocols:
 		c := New(wire)
 		go c.Run(frames) // ends after c.Close

@@ -26,7 +26,8 @@ func Omit(dst io.Writer, open func() (io.ReadCloser, error), n int) error {
 	if err != nil {
 		return err
 	}
-	layers, out := list[0].Layers, tar.NewWriter(dst)
+	layers := list[0].Layers
+	out := tar.NewWriter(dst)
 	needed = append(needed, layers[min(max(n, 0), len(layers)):]...)
 	err = walk(open, func(header *tar.Header, content io.Reader) error {
 		if slices.Contains(layers, header.Name) && !slices.Contains(needed, header.Name) {

@@ -103,12 +103,12 @@ func Splice(ctx context.Context, user net.Conn, fromUser io.Reader, server net.C
 	<-done
 }
 
-// copyBuffer is the size of the copy buffer in bytes.
-const copyBuffer = 64 << 10
+// The buffer of a copy has the first size in bytes. It doubles whenever a read has filled it, up to the second.
+const minCopyBuffer, maxCopyBuffer = 16 << 10, 256 << 10
 
 // pump is like io.Copy, but shows which side has failed.
 func pump(to io.Writer, from io.Reader) (readErr, writeErr error) {
-	for buf := make([]byte, copyBuffer); ; {
+	for buf := make([]byte, minCopyBuffer); ; {
 		n, err := from.Read(buf)
 		if n > 0 {
 			if _, err := to.Write(buf[:n]); err != nil {
@@ -120,6 +120,9 @@ func pump(to io.Writer, from io.Reader) (readErr, writeErr error) {
 		}
 		if err != nil {
 			return err, nil
+		}
+		if n == len(buf) && n < maxCopyBuffer {
+			buf = make([]byte, 2*n)
 		}
 	}
 }

@@ -23,16 +23,22 @@ func DiskImage(tb testing.TB, kind, dir string) string {
 func Disk(tb testing.TB, kind, dir string) string {
 	tb.Helper()
 	point := tb.TempDir()
-	mount := exec.CommandContext(tb.Context(), "mount", "-o", "loop", DiskImage(tb, kind, dir), point)
+	Mount(tb, DiskImage(tb, kind, dir), point)
+	return point
+}
+
+// Mount mounts the image of a file system at the directory point until the test ends.
+func Mount(tb testing.TB, image, point string) {
+	tb.Helper()
+	mount := exec.CommandContext(tb.Context(), "mount", "-o", "loop", image, point)
 	if out, err := mount.CombinedOutput(); err != nil {
-		lacks(tb, "this machine cannot mount "+kind+": "+string(out))
+		lacks(tb, "this machine cannot mount "+filepath.Base(image)+": "+string(out))
 	}
 	tb.Cleanup(func() {
 		if out, err := exec.Command("umount", "--lazy", point).CombinedOutput(); err != nil { //nolint:noctx // the test is over
 			tb.Errorf("umount: %v: %s", err, out)
 		}
 	})
-	return point
 }
 
 // Program returns the path of an installed program. Without it, the test is skipped; with SKEP_TEST_STRICT=1 it fails.

@@ -2,7 +2,6 @@ package restic
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -63,17 +62,28 @@ func (c *Client) Init(ctx context.Context) (isNew bool, _ error) {
 
 // ID returns the ID of the repository. It takes a lock, so it fails if the repository cannot be written.
 func (c *Client) ID(ctx context.Context) (string, error) {
-	var config struct{ ID string }
 	out, err := c.Ask(ctx, "cat", "config", "--quiet")
-	err = cmp.Or(err, json.Unmarshal(out, &config))
-	return config.ID, err
+	if err != nil {
+		return "", err
+	}
+	var config struct{ ID string }
+	if err := json.Unmarshal(out, &config); err != nil {
+		return "", err
+	}
+	return config.ID, nil
 }
 
 // Snapshots returns the snapshots that restic can read. It does not write to the repository.
-func (c *Client) Snapshots(ctx context.Context) (all []Snapshot, _ error) {
+func (c *Client) Snapshots(ctx context.Context) ([]Snapshot, error) {
 	out, err := c.Ask(ctx, "snapshots", "--json", "--no-lock")
-	err = cmp.Or(err, json.Unmarshal(out, &all))
-	return all, err
+	if err != nil {
+		return nil, err
+	}
+	var all []Snapshot
+	if err := json.Unmarshal(out, &all); err != nil {
+		return nil, err
+	}
+	return all, nil
 }
 
 // DamageError is the error of a check that has found damaged or missing data. Its text is restic's.
@@ -100,8 +110,13 @@ func (c *Client) Dump(ctx context.Context, s Snapshot, to io.Writer) error {
 		_, err := io.CopyBuffer(to, struct{ io.Reader }{in}, make([]byte, pipeSize)) // a file would use its own buffer
 		return err
 	})
-	err = errors.Join(c.run(ctx, nil, out, "dump", "--quiet", "--no-lock", s.ID, s.Paths[0]), out.Close())
-	return cmp.Or(copying.Wait(), err)
+	runErr := c.run(ctx, nil, out, "dump", "--quiet", "--no-lock", s.ID, s.Paths[0])
+	// Close the pipe and wait for the copy even if restic has failed, so that nothing is written after the return.
+	closeErr := out.Close()
+	if err := copying.Wait(); err != nil {
+		return err // if restic has failed too, this is the cause
+	}
+	return errors.Join(runErr, closeErr)
 }
 
 // Backup stores the output of write as a snapshot with one file. If write fails, restic is interrupted before it sees the

@@ -1,7 +1,6 @@
 package restic
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,8 +20,10 @@ import (
 const (
 	// exitTime is how long restic may take to remove its lock after an interrupt.
 	exitTime = 10 * time.Second
-	// maxMessages is how many bytes are kept of what restic has printed last, and maxError how many an error has.
-	maxMessages, maxError = 16 << 10, 500
+	// maxMessages is how many bytes of restic's latest output are kept.
+	maxMessages = 16 << 10
+	// maxError is how many bytes of that output an error may quote.
+	maxError = 500
 )
 
 // inherited matches the variables that restic gets from this process. Others could make managers differ.
@@ -30,8 +31,11 @@ var inherited = regexp.MustCompile(`(?i)^(PATH|HOME|TMPDIR|SSL_CERT_\w+|\w+_PROX
 
 // run runs restic until it ends. in and out may be nil.
 func (c *Client) run(ctx context.Context, in io.Reader, out io.Writer, args ...string) error {
-	ssh, sshErr := c.sshCommand()
-	if err := cmp.Or(sshErr, os.MkdirAll(c.RunDir, 0o700)); err != nil {
+	ssh, err := c.sshCommand()
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(c.RunDir, 0o700); err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp(c.RunDir, "")
@@ -46,9 +50,14 @@ func (c *Client) run(ctx context.Context, in io.Reader, out io.Writer, args ...s
 	}
 	said := &messages{warn: c.Warn}
 	cmd := exec.CommandContext(ctx, "restic", append(args, "--option=sftp.command="+ssh, "--cache-dir="+c.CacheDir)...)
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, c.environment(), processAttributes()
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, out, said
-	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, exitTime
+	cmd.Dir = dir
+	cmd.Env = c.environment()
+	cmd.SysProcAttr = processAttributes()
+	cmd.Stdin = in
+	cmd.Stdout = out
+	cmd.Stderr = said
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.WaitDelay = exitTime
 	runtime.LockOSThread() // the end of the thread that has started restic would kill it
 	defer runtime.UnlockOSThread()
 	if err = cmd.Start(); err == nil {
@@ -57,7 +66,14 @@ func (c *Client) run(ctx context.Context, in io.Reader, out io.Writer, args ...s
 		err = cmd.Wait()
 	}
 	if err != nil {
-		return said.explain(cmp.Or(context.Cause(ctx), err))
+		if cause := context.Cause(ctx); cause != nil {
+			err = cause
+		}
+		sshErrors, _ := os.ReadFile(filepath.Join(dir, sshErrorsFile)) // it exists only if ssh has run
+		if len(sshErrors) > 0 {
+			said.text = strings.TrimSpace(said.text) + "; " + string(sshErrors)
+		}
+		return said.explain(err)
 	}
 	learned, err := os.ReadFile(filepath.Join(dir, knownHostsFile))
 	c.KnownHosts = string(learned)
@@ -110,7 +126,7 @@ func (m *messages) explain(err error) error {
 	case isLocked:
 		holder, _, _ = strings.Cut(holder, " (UID")
 		return fmt.Errorf("the repository is locked %s; try again later. If that program has ended, its lock "+
-			"expires within 30 minutes", oneLine(holder))
+			"expires within 30 minutes, and skep snapshot check on that machine removes it at once", oneLine(holder))
 	case strings.Contains(m.text, "wrong password"):
 		return errors.New("the password of the repository is wrong")
 	case strings.Contains(m.text, "Host key verification failed"):

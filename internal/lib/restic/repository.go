@@ -69,8 +69,13 @@ func (r Repository) Validate() error {
 	return err
 }
 
-// The files that ssh reads from its working directory.
-const keyFile, knownHostsFile = "key", "known_hosts"
+// The files of ssh, in its working directory.
+const (
+	keyFile        = "key"
+	knownHostsFile = "known_hosts"
+	// sshErrorsFile gets the errors of ssh. Restic would pass them on, but on a busy machine it can exit before that.
+	sshErrorsFile = "ssh_errors"
+)
 
 // sshCommand returns the command that connects to an SFTP server, or "" for another kind of repository.
 func (r Repository) sshCommand() (string, error) {
@@ -79,9 +84,11 @@ func (r Repository) sshCommand() (string, error) {
 		return "", nil
 	}
 	command := "ssh -oBatchMode=yes -oLogLevel=ERROR -oConnectTimeout=20 -oServerAliveInterval=20 -oUserKnownHostsFile=" + knownHostsFile
+	command += " -E " + sshErrorsFile
 	destination, _, hasPath := strings.Cut(rest, ":")
 	if u, err := url.Parse(r.Address); err == nil && u.Host != "" {
-		destination, hasPath = strings.TrimPrefix(u.User.Username()+"@", "@")+u.Hostname(), u.Path != ""
+		destination = strings.TrimPrefix(u.User.Username()+"@", "@") + u.Hostname()
+		hasPath = u.Path != ""
 		if u.Port() != "" {
 			command += " -p " + u.Port()
 		}

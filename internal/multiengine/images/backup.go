@@ -137,5 +137,8 @@ func (im *Images) loadWritten(ctx context.Context, to *engine.Engine, write func
 	id, err := loadSaved(ctx, to, func() (io.ReadCloser, error) { return io.NopCloser(r), nil })
 	failed <- err
 	_ = r.Close() // always nil
-	return id, cmp.Or(<-failed, <-failed)
+	// Receive both results even after a failure, so that write has returned.
+	first := <-failed
+	second := <-failed
+	return id, cmp.Or(first, second)
 }

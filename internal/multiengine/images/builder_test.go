@@ -45,6 +45,9 @@ func TestPrepareBuilder_leavesTheNameToABuildThatEndsDuringTheCopy(t *testing.T)
 	c := enginetest.Cluster(t, multiengine.Config{}, engines...)
 	builder := c.ByAddress()[engines[1].Address()]
 	tag(t, c, release(1).ID, "app")
+	// If the event of that tag arrived after the build, it would count as a later tag. An engine's events arrive in their order.
+	engines[0].AddVolume(enginetest.Volume{Name: "later"})
+	enginetest.Eventually(t, "the events have arrived", func() bool { return len(c.ByAddress()[engines[0].Address()].Volumes()) > 0 })
 	engines[1].Handle("POST", "/images/load", func(w http.ResponseWriter, _ *http.Request) {
 		engines[1].AddImage(enginetest.Image{ID: release(1).ID})
 		engines[1].AddImage(release(4))

@@ -14,7 +14,9 @@ import (
 
 func TestSwarm_sendsTheWholeImageIfTheTargetHasLostALayer(t *testing.T) {
 	engines := enginetest.StartMany(t, 2)
-	from, to, layer := engines[0], engines[1], at.Blob(app.Layer)
+	from := engines[0]
+	to := engines[1]
+	layer := at.Blob(app.Layer)
 	from.AddImage(named(app, "app:2"))
 	to.AddImage(named(forged, "app:1"))
 	for _, e := range engines {

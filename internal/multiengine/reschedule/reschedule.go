@@ -118,6 +118,10 @@ func (s *Rescheduler) Trigger() { s.wake.Notify() }
 func (s *Rescheduler) EngineContainers(e *engine.Engine, put, gone []*engine.Container) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// An engine that has left the cluster may still finish a refresh. That must not undo EngineRemoved.
+	if s.cluster.EngineAt(e.Address().String()) != e {
+		return
+	}
 	changed := slices.ContainsFunc(gone, func(ec *engine.Container) bool { return s.records[ec.ID] != nil })
 	for _, ec := range put {
 		if s.doubts.has(state.SwarmIDOf(ec.Labels)) {

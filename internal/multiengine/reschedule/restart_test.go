@@ -89,11 +89,20 @@ func TestReschedule_ignoresEnginesRemovedFromTheDiscovery(t *testing.T) {
 	cfg := clustertest.Rescheduling()
 	store := &clustertest.MemoryStore{}
 	cfg.RescheduleStore = store
-	c, lists, _ := manage(t, cfg, engines, engines...)
+	c, lists, stop := manage(t, cfg, engines, engines...)
 	enginetest.WaitHealthy(t, c, 2)
 	enginetest.Eventually(t, "the container is recorded", func() bool { return store.Complete(id) })
+	removed := c.EngineAt(clustertest.Addresses(engines[0])[0])
+	containers := removed.Containers()
 	lists <- clustertest.Addresses(engines[1])
 	enginetest.Eventually(t, "its record is dropped", func() bool { return store.Size() == 0 })
+
+	// A refresh of the engine may end between its removal and its disconnection.
+	c.Rescheduler.EngineContainers(removed, containers, nil)
+	stop() // this saves the records
+	if store.Size() != 0 {
+		t.Error("a late refresh has restored the record")
+	}
 	if clustertest.Named(engines[1], "web-a") != nil || !clustertest.Runs(engines[0], "web-a") {
 		t.Error("it was moved")
 	}

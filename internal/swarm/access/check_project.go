@@ -21,7 +21,8 @@ import (
 // while a service has bind mounts, no deployer can change what its layout says of them. A service keeps all its bind
 // mounts or none, because a read-only one may cover a part of another.
 func (u *User) checkBinds(spec *swarmv1.ServiceSpec, facts Facts) error {
-	binds, given := bindsOf(spec), bindsOf(facts.Stored)
+	binds := bindsOf(spec)
+	given := bindsOf(facts.Stored)
 	for _, m := range binds {
 		isGiven := slices.ContainsFunc(given, func(other *swarmv1.Mount) bool { return proto.Equal(m, other) })
 		if !u.ProjectMounts || !isGiven || !isInProject(m, facts.Stored) {

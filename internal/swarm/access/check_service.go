@@ -1,7 +1,6 @@
 package access
 
 import (
-	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -52,21 +51,43 @@ func CheckService(u *User, spec *swarmv1.ServiceSpec, facts Facts) error {
 	if err := u.checkOwner("service", a); err != nil {
 		return err
 	}
-	return cmp.Or(
-		u.checkLabels(skeplabel.OnService, "Labels", a.GetLabels()),
-		u.checkRunOptions(a.GetLabels()[skeplabel.Run]),
-		u.checkContainerLabels(task.GetContainer().GetLabels(), a.GetLabels()[swarmv1.LabelStack]),
-		bindError,
-		u.checkMounts(task.GetContainer().GetMounts(), facts.ForeignVolumes),
-		u.checkFields(spec, serviceFields),
-		u.checkCapabilities(task.GetContainer().GetCapabilityAdd()),
-		u.checkPriority(task.GetContainer()),
-		u.checkLogDriver(task.GetLogDriver()),
-		u.checkAttachments(slices.Concat(task.GetNetworks(), spec.GetNetworks()), facts.Networks),
-		u.checkReferences(task.GetContainer(), facts),
-		u.checkPorts(spec),
-		u.checkAfter(a, facts.Services),
-	)
+	if err := u.checkLabels(skeplabel.OnService, "Labels", a.GetLabels()); err != nil {
+		return err
+	}
+	if err := u.checkRunOptions(a.GetLabels()[skeplabel.Run]); err != nil {
+		return err
+	}
+	if err := u.checkContainerLabels(task.GetContainer().GetLabels(), a.GetLabels()[swarmv1.LabelStack]); err != nil {
+		return err
+	}
+	if bindError != nil {
+		return bindError
+	}
+	if err := u.checkMounts(task.GetContainer().GetMounts(), facts.ForeignVolumes); err != nil {
+		return err
+	}
+	if err := u.checkFields(spec, serviceFields); err != nil {
+		return err
+	}
+	if err := u.checkCapabilities(task.GetContainer().GetCapabilityAdd()); err != nil {
+		return err
+	}
+	if err := u.checkPriority(task.GetContainer()); err != nil {
+		return err
+	}
+	if err := u.checkLogDriver(task.GetLogDriver()); err != nil {
+		return err
+	}
+	if err := u.checkAttachments(slices.Concat(task.GetNetworks(), spec.GetNetworks()), facts.Networks); err != nil {
+		return err
+	}
+	if err := u.checkReferences(task.GetContainer(), facts); err != nil {
+		return err
+	}
+	if err := u.checkPorts(spec); err != nil {
+		return err
+	}
+	return u.checkAfter(a, facts.Services)
 }
 
 func (u *User) checkRunOptions(label string) error {

@@ -8,6 +8,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/resource"
 )
 
@@ -22,6 +23,8 @@ type Counts struct {
 	// Starts has the times from the creation of tasks until they ran, since this manager was
 	// started.
 	Starts Durations
+	// Forecasts says what would become of each stack without each machine.
+	Forecasts []*forecast.Stack
 }
 
 // NodeState is the state of a node, with the values of Docker's API.
@@ -54,6 +57,7 @@ func (m *Manager) Counts() *Counts {
 	view := m.store.View()
 	c := count(view, time.Now())
 	c.Volumes = countVolumes(view, m.cfg.Volumes)
+	c.Forecasts = m.previews().Forecast(view, time.Now())
 	c.Managers = countManagers(members)
 	c.Starts = m.starts.durations()
 	return c

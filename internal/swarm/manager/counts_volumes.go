@@ -4,7 +4,9 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -35,15 +37,15 @@ func countVolumes(v *store.View, settings localvolume.Settings) VolumeCounts {
 		string(localvolume.Checking): 0, string(localvolume.Stopping): 0,
 		string(localvolume.Copying): 0, string(localvolume.Installing): 0,
 	}}
-	c.Standbys = volumes.StandbyStatus(v, time.Now())
-	for r := range volumes.All(v) {
+	c.Standbys = datagroup.StandbyStatus(v, time.Now())
+	for r := range records.All(v) {
 		if r.Move != nil {
 			c.Moving[string(r.Move.Phase)]++
 		}
 	}
 	counted := 0
-	for t := range volumes.Waiting(v) {
-		r := volumes.SiteOf(v, settings, t).Record
+	for t := range records.Waiting(v) {
+		r := tasksite.SiteOf(v, settings, t).Record
 		if r == nil {
 			continue // the task's status is about to change
 		}

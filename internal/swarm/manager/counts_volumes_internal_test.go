@@ -8,7 +8,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -24,7 +24,7 @@ func addWriter(t *testing.T, s *store.Store, name string, r localvolume.Record, 
 		Id: name, ServiceId: name, Slot: 1, Spec: service.Spec.Task, ServiceAnnotations: service.Spec.Annotations,
 		DesiredState: swarmv1.TaskState_RUNNING, Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_PENDING, Err: message},
 	})
-	if err := s.Update(t.Context(), func(tx *store.Tx) error { return volumes.Put(tx, &r) }); err != nil {
+	if err := s.Update(t.Context(), func(tx *store.Tx) error { return records.Put(tx, &r) }); err != nil {
 		t.Fatal(err)
 	}
 }

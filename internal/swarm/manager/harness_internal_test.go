@@ -111,7 +111,8 @@ func found(t *testing.T, root *ca.Root) *running {
 	return m
 }
 
-// foundThree starts a swarm of three managers, of which the first leads at the beginning.
+// foundThree starts a swarm of three managers, of which the first leads at the beginning. It returns
+// when each manager knows all three.
 func foundThree(t *testing.T) []*running {
 	t.Helper()
 	root := catest.Root(t)
@@ -120,6 +121,11 @@ func foundThree(t *testing.T) []*running {
 		m := run(t, config(t, root, id, all[0]))
 		m.awaitReady()
 		all = append(all, m)
+	}
+	// A manager is ready once it has the cluster object. The entries that add the members, itself
+	// included, come later in the log.
+	for _, m := range all {
+		until(t, "each manager knows all three", func() bool { return len(m.Members()) == len(all) })
 	}
 	return all
 }

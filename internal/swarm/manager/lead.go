@@ -10,15 +10,17 @@ import (
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/control"
+	"github.com/skep/skep/internal/swarm/manager/imagekeeper"
 	"github.com/skep/skep/internal/swarm/manager/keymanager"
 	"github.com/skep/skep/internal/swarm/manager/orchestrator"
 	"github.com/skep/skep/internal/swarm/manager/raft"
 	"github.com/skep/skep/internal/swarm/manager/roles"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes/failovercontroller"
-	"github.com/skep/skep/internal/swarm/manager/volumes/standbycontroller"
-	"github.com/skep/skep/internal/swarm/manager/volumes/volumecontroller"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/failovercontroller"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/replacecontroller"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/standbycontroller"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/volumecontroller"
 )
 
 // followLeadership runs lead during each leadership term of this manager. It returns when the raft
@@ -36,10 +38,22 @@ func (m *Manager) followLeadership(ctx context.Context, n *raft.Node, s *service
 		m.log.Info("this manager is now the leader of the swarm")
 		leading, cancel := context.WithCancel(ctx)
 		end = cancel
+		m.term.Store(&leading)
 		term.Go(func() { m.lead(leading, s) })
 	}
 	end()
 	term.Wait()
+}
+
+// Term returns a context that ends with this manager's current term as the leader, and reports whether there is such a
+// term. It is for work outside of the manager. Unlike the tasks of lead, such work does not delay the next term if it is
+// slow to stop.
+func (m *Manager) Term() (term context.Context, leads bool) {
+	current := m.term.Load()
+	if current == nil || (*current).Err() != nil {
+		return nil, false
+	}
+	return *current, true
 }
 
 // leadRetry is the delay before a failed task of the leader is retried.
@@ -67,12 +81,18 @@ func (m *Manager) lead(ctx context.Context, s *services) {
 		"allocate network resources": s.allocator.Run,
 		"schedule tasks":             taskScheduler.Run,
 		"track volumes":              volumeController.Run,
+		"replace data":               replacecontroller.New(replacecontroller.Config{Checker: m.dataChecker(s), Audit: m.cfg.Audit, Logger: m.log}).Run,
 		"expire one-offs":            s.oneOffs.Run,
 		"broker logs":                s.logs.Run,
 	}
 	if m.cfg.VolumeEngines != nil {
-		work["renew standbys"] = standbycontroller.Controller{Store: m.store, Engines: m.cfg.VolumeEngines, Logger: m.log}.Run
-		work["fail over"] = failovercontroller.Controller{Store: m.store, Engines: m.cfg.VolumeEngines, Logger: m.log}.Run
+		work["renew standbys"] = standbycontroller.Controller{
+			Store: m.store, Engines: m.cfg.VolumeEngines, Scheduler: taskScheduler, Confirmed: &s.standbysConfirmed, Logger: m.log,
+		}.Run
+		work["keep images"] = imagekeeper.Keeper{Store: m.store, Engines: m.cfg.VolumeEngines, Logger: m.log}.Run
+		work["fail over"] = failovercontroller.Controller{
+			Store: m.store, Engines: m.cfg.VolumeEngines, Asked: &s.leasesAsked, Logger: m.log,
+		}.Run
 	}
 	if m.cfg.Measure != nil {
 		work["scale services"] = autoscaler.New(autoscaler.Config{Store: m.store, Measure: m.cfg.Measure, Logger: m.log}).Run

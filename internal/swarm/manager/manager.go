@@ -97,6 +97,8 @@ type Manager struct {
 	servers atomic.Pointer[servers] // nil before listen
 	starts  startTimes
 
+	term atomic.Pointer[context.Context] // of the latest term as the leader; nil before the first
+
 	ready chan struct{} // closed when the cluster object has been replicated
 	once  sync.Once     // closes ready
 }

@@ -8,9 +8,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/lib/lastseen"
 	"github.com/skep/skep/internal/swarm/manager/reported"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/dataspec"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
@@ -21,6 +25,9 @@ type nodeVolumes struct {
 	store   *store.Store
 	catchUp func(context.Context) error
 	writes  reported.Limiter
+	// leads reports whether this manager is the leader. asked is failovercontroller.Controller.Asked.
+	leads func() bool
+	asked *lastseen.Table
 }
 
 func (s *nodeVolumes) Check(ctx context.Context, req *skepv1.NodeVolumeRequest) (*skepv1.CheckVolumeResponse, error) {
@@ -28,10 +35,10 @@ func (s *nodeVolumes) Check(ctx context.Context, req *skepv1.NodeVolumeRequest) 
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	v, node := s.store.View(), rpc.CallerFrom(ctx).NodeID
-	r := volumes.Get(v, req.GetVolume())
+	r := records.Get(v, req.GetVolume())
 	return &skepv1.CheckVolumeResponse{
-		Needed:    volumes.IsNeeded(v, node, req.GetVolume()),
-		Elsewhere: r != nil && r.State == localvolume.Placed && volumes.Successor(v, r.Node.ID) != node,
+		Needed:    dataspec.IsNeeded(v, node, req.GetVolume()),
+		Elsewhere: r != nil && r.State == localvolume.Placed && records.Successor(v, r.Node.ID) != node,
 	}, nil
 }
 
@@ -43,7 +50,7 @@ func (s *nodeVolumes) Removed(
 		return nil, err
 	}
 	return &skepv1.NodeVolumeRemovedResponse{}, s.store.Update(ctx, func(tx *store.Tx) error {
-		_, err := volumes.Removed(tx, req.GetVolume(), []string{node}, false)
+		_, err := replacement.Removed(tx, req.GetVolume(), []string{node}, false)
 		return err
 	})
 }
@@ -52,5 +59,26 @@ func (s *nodeVolumes) Leases(ctx context.Context, _ *skepv1.LeasesRequest) (*ske
 	if err := s.catchUp(ctx); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	return volumes.LeasesFor(s.store.View(), rpc.CallerFrom(ctx).NodeID), nil
+	answer := tasksite.LeasesFor(s.store.View(), rpc.CallerFrom(ctx).NodeID)
+	// The leader would not learn of this renewal, and the caller's release may ignore the length.
+	for _, l := range answer.GetHeld() {
+		l.Valid = l.GetValid() && l.GetLengthNanoseconds() == 0
+	}
+	return answer, nil
+}
+
+// RenewLeases notes the question before it reads the state. So the leader knows of each renewal from before a revocation.
+//
+// A manager that has just lost the leadership could catch up through the next leader, which knows nothing of the question. It
+// therefore answers only if it still leads afterwards.
+func (s *nodeVolumes) RenewLeases(ctx context.Context, _ *skepv1.LeasesRequest) (*skepv1.LeasesResponse, error) {
+	node := rpc.CallerFrom(ctx).NodeID
+	s.asked.Note(node, time.Now())
+	if err := s.catchUp(ctx); err != nil {
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	if !s.leads() {
+		return nil, rpc.ErrNoLeader
+	}
+	return tasksite.LeasesFor(s.store.View(), node), nil
 }

@@ -107,6 +107,12 @@ func (s *raftHandle) term() uint64 {
 	return n.Status().Term
 }
 
+// leads reports whether this manager is the leader, and has applied all entries of former ones.
+func (s *raftHandle) leads() bool {
+	n := s.node.Load()
+	return n != nil && n.Leads()
+}
+
 // predecessor returns the node ID of the manager that has transferred leadership to this one, or "".
 func (s *raftHandle) predecessor() string {
 	n := s.node.Load()

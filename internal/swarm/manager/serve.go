@@ -14,6 +14,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/lastseen"
 	"github.com/skep/skep/internal/swarm/manager/allocator"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
@@ -23,8 +24,12 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/networkdb"
 	"github.com/skep/skep/internal/swarm/manager/oneoffcontroller"
 	"github.com/skep/skep/internal/swarm/manager/readapi"
+	"github.com/skep/skep/internal/swarm/manager/scheduler"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/precheck"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumeapi"
 	"github.com/skep/skep/internal/swarm/manager/watchapi"
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/transport/ca"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 	"github.com/skep/skep/internal/swarm/transport/rpc/tunnel"
@@ -41,6 +46,8 @@ type services struct {
 	logs       *logbroker.Broker
 	networks   *networkdb.Server
 	oneOffs    *oneoffcontroller.Controller
+	// leasesAsked is failovercontroller.Controller.Asked, and standbysConfirmed is standbycontroller.Controller.Confirmed.
+	leasesAsked, standbysConfirmed lastseen.Table
 }
 
 func (m *Manager) services() *services {
@@ -62,6 +69,33 @@ func (m *Manager) services() *services {
 		logs:      logbroker.New(logbroker.Config{Store: m.store, Logger: m.log}),
 		networks:  networkdb.New(networkdb.Config{Store: m.store, HasLeader: m.hasLeader, CatchUp: m.CatchUp, Logger: m.log}),
 	}
+}
+
+// dataChecker returns the checks of the operations that replace data.
+func (m *Manager) dataChecker(s *services) precheck.Checker {
+	return precheck.Checker{Store: m.store, Engines: m.cfg.VolumeEngines, Scheduler: m.previews(), Services: s.control, Settings: m.cfg.Volumes}
+}
+
+// previews is a scheduler that does not run, and only answers questions.
+type previews struct {
+	*scheduler.Scheduler
+	members func() map[string]*swarmv1.ManagerStatus
+}
+
+func (m *Manager) previews() previews {
+	cfg := scheduler.Config{Others: m.cfg.Others, Images: m.cfg.VolumeEngines, Strategy: m.cfg.Strategy, Volumes: m.cfg.Volumes}
+	return previews{scheduler.New(cfg), m.Members}
+}
+
+// Forecast counts only the managers that this one reaches.
+func (p previews) Forecast(view *store.View, now time.Time) []*forecast.Stack {
+	var unreachable []string
+	for id, member := range p.members() {
+		if member.GetReachability() != swarmv1.RaftMemberStatus_REACHABLE {
+			unreachable = append(unreachable, id)
+		}
+	}
+	return p.WithUnreachable(unreachable).Forecast(view, now)
 }
 
 func validateOneOff(job *swarmv1.Service) error {
@@ -108,7 +142,9 @@ func (m *Manager) listen(s *services) (*servers, error) {
 	taskImages := &images{
 		store: m.store, catchUp: m.CatchUp, copyImage: m.cfg.Bring, resolve: m.cfg.Resolve, log: m.log,
 	}
-	ownVolumes := &nodeVolumes{store: m.store, catchUp: m.CatchUp}
+	ownVolumes := &nodeVolumes{store: m.store, catchUp: m.CatchUp, leads: m.raft.leads, asked: &s.leasesAsked}
+	volumes := volumeapi.New(m.dataChecker(s), m.cfg.Others)
+	volumes.Confirmed = &s.standbysConfirmed
 	reading := readapi.New(m.store, m.Connect)
 	for _, server := range []*rpc.Server{d.remote, d.local} {
 		swarmv1.RegisterCAServer(server, s.issuer)
@@ -122,7 +158,7 @@ func (m *Manager) listen(s *services) (*servers, error) {
 		swarmv1.RegisterLogBrokerServer(server, s.logs)
 		swarmv1.RegisterLogsServer(server, s.logs)
 		skepv1.RegisterImagesServer(server, taskImages)
-		skepv1.RegisterVolumesServer(server, volumeapi.New(m.store, m.cfg.VolumeEngines, m.cfg.Others))
+		skepv1.RegisterVolumesServer(server, volumes)
 		skepv1.RegisterOneOffsServer(server, s.oneOffs)
 		skepv1.RegisterNodeVolumesServer(server, ownVolumes)
 		skepv1.RegisterReadingServer(server, reading)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/swarm/model/netreport"
 	"github.com/skep/skep/internal/swarm/network/loadbalancer"
 	"github.com/skep/skep/internal/swarm/network/networkclient"
 )
@@ -21,9 +22,9 @@ const snapshotTimeout = 10 * time.Second
 
 // Examine compares this node's state with the manager's store and with the kernel, and probes
 // its tunnels. With mend, it writes the kernel's configuration again where it differs.
-func (p *DataPlane) Examine(ctx context.Context, mend bool) Report {
+func (p *DataPlane) Examine(ctx context.Context, mend bool) netreport.Report {
 	p.mu.RLock()
-	r := Report{Node: p.node, Tunnel: p.tunnel.String(), Heard: time.Since(p.lastMessage).Seconds()}
+	r := netreport.Report{Node: p.node, Tunnel: p.tunnel.String(), Heard: time.Since(p.lastMessage).Seconds()}
 	never := p.lastMessage.IsZero()
 	p.mu.RUnlock()
 	if r.Node == "" {
@@ -48,7 +49,7 @@ func (p *DataPlane) Examine(ctx context.Context, mend bool) Report {
 	p.mu.RLock()
 	rooms, containers := maps.Clone(p.networks), slices.Collect(maps.Values(p.containers))
 	for _, id := range slices.Sorted(maps.Keys(rooms)) {
-		n := NetworkReport{ID: id, Name: rooms[id].name, Members: len(rooms[id].members), Services: len(rooms[id].services), Nodes: len(rooms[id].hosts)}
+		n := netreport.Network{ID: id, Name: rooms[id].name, Members: len(rooms[id].members), Services: len(rooms[id].services), Nodes: len(rooms[id].hosts)}
 		for _, c := range containers {
 			if c.isIn(id) {
 				n.Containers++

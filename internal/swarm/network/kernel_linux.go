@@ -3,7 +3,6 @@ package network
 import (
 	"errors"
 	"fmt"
-	"runtime"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
@@ -48,21 +47,23 @@ func addLink(link netlink.Link) func(netns.NsHandle) error {
 // checkKernel returns an error that names the first feature that the kernel lacks. Each is
 // used in a new network namespace, which ends with the call.
 func checkKernel(features []kernelFeature) error {
-	result := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread() // never unlocked: the thread is in another namespace, and ends here
+	host, err := netns.GetFromPath("/proc/thread-self/ns/net")
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	// inNamespace brings the thread back. A thread that is left behind may be the main one, which cannot end, and /proc
+	// would then show its namespace as that of the process.
+	return inNamespace(host, func() error {
 		for _, f := range features {
 			ns, err := netns.New()
 			if err != nil {
-				result <- fmt.Errorf("network namespaces cannot be created: %w", err)
-				return
+				return fmt.Errorf("network namespaces cannot be created: %w", err)
 			}
 			if err := errors.Join(f.use(ns), ns.Close()); err != nil {
-				result <- fmt.Errorf("the kernel lacks %s: %w", f.name, err)
-				return
+				return fmt.Errorf("the kernel lacks %s: %w", f.name, err)
 			}
 		}
-		result <- nil
-	}()
-	return <-result
+		return nil
+	})
 }

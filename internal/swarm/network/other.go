@@ -10,6 +10,7 @@ import (
 	enginenetwork "github.com/moby/moby/api/types/network"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/netreport"
 	"github.com/skep/skep/internal/swarm/network/ingress"
 	"github.com/skep/skep/internal/swarm/network/pathprobe"
 )
@@ -31,7 +32,7 @@ func (*DataPlane) SetEngineRoot(string) error                           { return
 func (*DataPlane) Leave()                                               {}
 func (*DataPlane) Warnings() []string                                   { return nil }
 func (*DataPlane) AwaitTasks(context.Context)                           {}
-func (*DataPlane) Examine(context.Context, bool) Report                 { return Report{} }
+func (*DataPlane) Examine(context.Context, bool) netreport.Report       { return netreport.Report{} }
 func (*DataPlane) AwaitNetworks(context.Context, *swarmv1.Task)         {}
 func (*DataPlane) FinishSetup(*swarmv1.Task) map[string]error           { return nil }
 func (*DataPlane) Drain(context.Context, *swarmv1.Task)                 {}

@@ -22,6 +22,13 @@ import (
 	"github.com/skep/skep/internal/swarm/transport/rpc/tunnel"
 )
 
+// The values of EngineAPI.Access.
+const (
+	FullEngineAccess = "full"
+	ReadEngineAccess = "read"
+	NoEngineAccess   = "none"
+)
+
 // EngineAPI is the access that managers have to this node's engine.
 type EngineAPI struct {
 	// Access is full, read or none. Other nodes see it.
@@ -180,4 +187,14 @@ func (n *Node) Members() map[string]*swarmv1.ManagerStatus {
 func (n *Node) Leads() bool {
 	it := n.runningManager()
 	return it != nil && it.Leads()
+}
+
+// Term returns a context that ends with this node's current term as the swarm's leader, and reports whether there is
+// such a term.
+func (n *Node) Term() (term context.Context, leads bool) {
+	it := n.runningManager()
+	if it == nil {
+		return nil, false
+	}
+	return it.Term()
 }

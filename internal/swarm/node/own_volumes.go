@@ -43,7 +43,11 @@ func (n *Node) Leases(ctx context.Context) (*skepv1.LeasesResponse, error) {
 	var first atomic.Pointer[skepv1.LeasesResponse]
 	var sawOld atomic.Bool
 	m.callAll(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
-		answer, err := skepv1.NewNodeVolumesClient(conn).Leases(ctx, &skepv1.LeasesRequest{})
+		managers := skepv1.NewNodeVolumesClient(conn)
+		answer, err := managers.RenewLeases(ctx, &skepv1.LeasesRequest{})
+		if status.Code(err) == codes.Unimplemented { // that manager or its leader is older than 0.5.0
+			answer, err = managers.Leases(ctx, &skepv1.LeasesRequest{})
+		}
 		first.CompareAndSwap(nil, answer)
 		sawOld.CompareAndSwap(false, status.Code(err) == codes.Unimplemented)
 		return err

@@ -42,7 +42,8 @@ var folders = map[string][]string{
 // swarmFolders maps each folder of internal/swarm to the other folders there that it may import.
 // CONTRIBUTING.md has the same as a picture.
 var swarmFolders = map[string][]string{
-	"api":       {"node", "manager", "agent", "network", "access", "transport", "model"},
+	"api":       {"ops", "node", "manager", "agent", "network", "access", "transport", "model"},
+	"ops":       {"node", "manager", "agent", "network", "access", "transport", "model"},
 	"node":      {"manager", "agent", "network", "access", "transport", "model"},
 	"manager":   {"access", "transport", "model"},
 	"agent":     {"network", "transport", "model"},
@@ -54,7 +55,15 @@ var swarmFolders = map[string][]string{
 
 // managerLibraries contains the packages of internal/swarm/manager that all its components may import.
 // The components themselves never call each other: each one watches the store.
-var managerLibraries = []string{"store", "nodeset", "volumes", "startorder", "drain", "reported", "leaderstate", "allocator/ipam", "allocator/idset"}
+var managerLibraries = slices.Concat(volumeLayers, []string{
+	"store", "nodeset", "startorder", "drain", "reported", "leaderstate", "allocator/ipam", "allocator/idset", "volumes/loops/precheck",
+})
+
+// volumeLayers contains the libraries for local data. Each may import only those before it; see package volumes.
+var volumeLayers = []string{
+	"volumes/records", "volumes/decide/stackdata", "volumes/decide/datagroup", "volumes/decide/failover",
+	"volumes/decide/replacement", "volumes/decide/advice", "volumes/decide/tasksite", "volumes/decide/dataspec",
+}
 
 // foreign contains modules that must not be imported: skep replaces them, or they are
 // internals of Docker Engine.
@@ -130,6 +139,21 @@ func TestImports_inSwarmFollowThePicture(t *testing.T) {
 			to, _, _ := strings.Cut(name, "/")
 			if inSwarm && to != from && !slices.Contains(allowed, to) {
 				t.Errorf("%s must not import %s: declare an interface, or move what both need further down", p.ImportPath, imported)
+			}
+		}
+	}
+}
+
+func TestImports_ofVolumesFollowTheirLayers(t *testing.T) {
+	const manager = module + "/internal/swarm/manager/"
+	for _, p := range packages(t, "./internal/swarm/manager/volumes/records", "./internal/swarm/manager/volumes/decide/...") {
+		layer := slices.Index(volumeLayers, strings.TrimPrefix(p.ImportPath, manager))
+		if layer < 0 {
+			t.Errorf("%s is in none of the layers that package volumes shows", p.ImportPath)
+		}
+		for _, imported := range p.Imports {
+			if slices.Index(volumeLayers, strings.TrimPrefix(imported, manager)) > layer {
+				t.Errorf("%s must not import %s, which belongs to a later layer", p.ImportPath, imported)
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"go/types"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -33,6 +34,20 @@ func TestClients_sendRequestsOnlyThroughSkepclient(t *testing.T) {
 					t.Errorf("%s uses %s: add a method to internal/skepclient", files.Position(node.Pos()), text)
 				}
 			}
+		}
+	}
+}
+
+// A program that only calls the API must not contain a node. Wire types belong in internal/swarm/model.
+func TestSkepclient_importsNoPartOfANode(t *testing.T) {
+	// Package receiver has the types of skep notify, and imports nothing of the swarm.
+	allowed := regexp.MustCompile(`^((model|access)(/.*)?|ops/notify/receiver)$`)
+	for _, p := range packages(t, "-deps", "./internal/skepclient") {
+		folder, rest, _ := folderOf(p.ImportPath)
+		isServer := folder == "swarm" && !allowed.MatchString(rest)
+		isRaft := strings.HasPrefix(p.ImportPath, "go.etcd.io/")
+		if isServer || isRaft {
+			t.Errorf("skepclient imports %s, directly or not: move the types that it needs to internal/swarm/model", p.ImportPath)
 		}
 	}
 }

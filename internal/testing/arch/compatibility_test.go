@@ -26,9 +26,12 @@ import (
 	"github.com/skep/skep/internal/cli"
 	"github.com/skep/skep/internal/daemon"
 	"github.com/skep/skep/internal/daemon/metrics"
+	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/standalone/hub"
 	"github.com/skep/skep/internal/swarm/api/drainapi"
+	"github.com/skep/skep/internal/swarm/api/historyapi"
+	"github.com/skep/skep/internal/swarm/api/logapi"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/api/volumefiles"
 	"github.com/skep/skep/internal/swarm/manager"
@@ -110,8 +113,17 @@ func routes() []string {
 			lines = append(lines, "route of skep manage: "+r.Method+" "+r.Path)
 		}
 	}
-	for _, r := range slices.Concat(swarmapi.New(nil, nil).Routes(), volumefiles.Router{}.Routes(), drainapi.Router{}.Routes()) {
-		lines = append(lines, "route of skep daemon: "+r.Method+" "+r.Path)
+	daemonRouters := []dockerapi.Router{
+		swarmapi.New(nil, nil),
+		logapi.Router{},
+		historyapi.Router{},
+		volumefiles.Router{},
+		drainapi.Router{},
+	}
+	for _, router := range daemonRouters {
+		for _, r := range router.Routes() {
+			lines = append(lines, "route of skep daemon: "+r.Method+" "+r.Path)
+		}
 	}
 	return lines
 }

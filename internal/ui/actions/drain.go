@@ -11,7 +11,7 @@ import (
 
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
-	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/model/drainstatus"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -26,7 +26,7 @@ func drainNode(ctx context.Context, t *target) (*plan, error) {
 		p.Refused = seen.Name + " is drained already."
 		return p, nil
 	}
-	var status drain.Status
+	var status drainstatus.Status
 	if t.view.ManagedBySkep() {
 		status, err = t.api.PlanDrain(ctx, n.ID, false)
 	}
@@ -50,7 +50,7 @@ func drainNode(ctx context.Context, t *target) (*plan, error) {
 
 // drainWithConsent adds the obstacles of a drain to its plan, with checkboxes for the flags --force and --keep-data
 // of skep drain. The plan drains the node only if all boxes are ticked.
-func (t *target) drainWithConsent(p *plan, n *swarm.Node, status drain.Status) {
+func (t *target) drainWithConsent(p *plan, n *swarm.Node, status drainstatus.Status) {
 	p.Warn = slices.Concat(status.Risks, status.Immovable)
 	p.State += fingerprint(p.Warn) // consent does not cover an obstacle that has appeared since
 	if len(status.Risks) > 0 {

@@ -7,11 +7,12 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/model/drainstatus"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
-const drainN2, statusOfN2 = "/actions/node/node2/drain", drain.Path + "/node2"
+const drainN2 = "/actions/node/node2/drain"
+const statusOfN2 = drainstatus.Path + "/node2"
 
 // drainPage returns a page with managers that give this answer about a drain of n2.
 func drainPage(t *testing.T, answer any) *page {
@@ -30,7 +31,7 @@ func wantDrained(t *testing.T, p *page, keepData string) {
 }
 
 func TestDrain_showsOnlyWhatTheManagersPredict(t *testing.T) {
-	p := drainPage(t, drain.Status{Effects: []string{"db.1 moves only with its data"}})
+	p := drainPage(t, drainstatus.Status{Effects: []string{"db.1 moves only with its data"}})
 	n2 := p.docker.objects["/nodes/node2"].(swarm.Node)
 	n2.Spec.Labels = map[string]string{skeplabel.KeepData: "true"} // of an earlier drain
 	p.docker.objects["/nodes/node2"] = n2
@@ -41,7 +42,7 @@ func TestDrain_showsOnlyWhatTheManagersPredict(t *testing.T) {
 }
 
 func TestDrain_needsConsentToEachRiskAndToKeepData(t *testing.T) {
-	status := &drain.Status{Risks: []string{"web.3 would not start again"}, Immovable: []string{"data of db.1 cannot move"}}
+	status := &drainstatus.Status{Risks: []string{"web.3 would not start again"}, Immovable: []string{"data of db.1 cannot move"}}
 	p := drainPage(t, status)
 	wantText(t, p.get(drainN2), status.Risks[0], status.Immovable[0])
 	wantNothingDone(t, p, p.submit(drainN2, "force", "yes"), http.StatusBadRequest, "nothing was changed")
@@ -66,7 +67,7 @@ func TestDrain_listsWhatIsOnTheNodeIfTheManagersPredictNothing(t *testing.T) {
 	for name, p := range map[string]*page{
 		"Docker":              newPage(t, testView(), objects(), false),
 		"without the route":   drainPage(t, failure{http.StatusNotFound, "page not found"}),
-		"without the effects": drainPage(t, drain.Status{}),
+		"without the effects": drainPage(t, drainstatus.Status{}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			wantText(t, p.get(drainN2), "do not say what a drain would do", "web.3 and db.4", "db has local volumes on n2: data.",

@@ -11,8 +11,10 @@ func TestFailOver_statesItsConsequence(t *testing.T) {
 	const action = "stack/shop/failover"
 	pageWith := func(kind volumestatus.WayKind) *page {
 		return movePage(t, func(v *volumestatus.Volume, view *model.View) {
-			v.Stack, v.Current.Node.Down = "shop", true
-			v.Ways, v.Standby = volumestatus.Ways{{Kind: kind, Text: "lose an hour"}}, &volumestatus.Standby{}
+			v.Stack = "shop"
+			v.Current.Node.Down = true
+			v.Ways = volumestatus.Ways{{Kind: kind, Text: "lose an hour"}}
+			v.Standby = &volumestatus.Standby{}
 			view.Volumes = []*model.Volume{{Status: v}}
 		})
 	}

@@ -103,7 +103,7 @@ func cancelMove(ctx context.Context, t *target) (*plan, error) {
 		return nil, err
 	}
 	p := &plan{Title: "Undo the move of " + v.Name, Button: "Undo the move"}
-	if v.Move == nil || v.Current == nil {
+	if v.Move == nil || v.Move.Kind != localvolume.PlainMove || v.Current == nil {
 		p.Refused = v.Name + " is not being moved. The move may have ended."
 		return p, nil
 	}

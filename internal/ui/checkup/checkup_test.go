@@ -17,7 +17,7 @@ import (
 
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/model/doctorreport"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -43,13 +43,13 @@ func start(t *testing.T, v *model.View) (*Examiner, *atomic.Int32) {
 		go func() {
 			defer theirs.Close()
 			r, err := http.ReadRequest(bufio.NewReader(theirs))
-			if err != nil || r.Method != http.MethodGet || r.RequestURI != doctor.ReportPath {
+			if err != nil || r.Method != http.MethodGet || r.RequestURI != doctorreport.Path {
 				t.Errorf("the request is %v: %v", r, err)
 			}
 			cause := fmt.Sprintf("The disk is %d%% full.", count.Add(1))
 			fmt.Fprint(theirs, "HTTP/1.0 200 OK\r\n\r\n")
-			_ = json.NewEncoder(theirs).Encode(doctor.Report{
-				Nodes: []doctor.NodeSummary{{}}, Findings: []finding.Finding{{Check: finding.Disk, Cause: cause}},
+			_ = json.NewEncoder(theirs).Encode(doctorreport.Report{
+				Nodes: []doctorreport.NodeSummary{{}}, Findings: []finding.Finding{{Check: finding.Disk, Cause: cause}},
 			})
 		}()
 		return ours, nil
@@ -94,7 +94,7 @@ func TestExaminer_asksAtIntervalsOnlyWhileAPageIsOpen(t *testing.T) {
 func TestStatus_leavesOutWhatTheViewKnowsBetter(t *testing.T) {
 	now, then, later := time.Now(), swarmOf(4), swarmOf(4)
 	then.Nodes[1].State, then.Nodes[2].State, later.Nodes[1].State = "down", "down", "down"
-	r := result{}.next(doctor.Report{Findings: []finding.Finding{
+	r := result{}.next(doctorreport.Report{Findings: []finding.Finding{
 		{Check: finding.Replicas}, {Check: finding.Path, Node: "n0", Peer: "n1"},
 		{Check: finding.Node, Node: "n1", Remedy: "Start it."}, {Check: finding.Node, Node: "n2"},
 		{Check: finding.Quorum, Node: "n1"}, {Check: finding.Node, Node: "n3", Cause: "It is locked."},
@@ -103,11 +103,11 @@ func TestStatus_leavesOutWhatTheViewKnowsBetter(t *testing.T) {
 	if s.Pending || len(s.Faults) != 1 || s.Faults[0].Node != "n3" || s.Remedies["n1"] != "Start it." {
 		t.Errorf("the status is %+v", s)
 	}
-	r = r.next(doctor.Report{}, errors.New("timeout"), later, now.Add(time.Minute))
+	r = r.next(doctorreport.Report{}, errors.New("timeout"), later, now.Add(time.Minute))
 	if s := r.statusFor(later, now); s.Failure != "timeout" || len(s.Faults) != 1 || !s.Examined.Equal(now) {
 		t.Errorf("after a failure, the status is %+v", s)
 	}
-	if s := r.next(doctor.Report{}, nil, later, now).statusFor(later, now); s.Failure != "" || len(s.Faults) != 0 {
+	if s := r.next(doctorreport.Report{}, nil, later, now).statusFor(later, now); s.Failure != "" || len(s.Faults) != 0 {
 		t.Errorf("after a report without faults, the status is %+v", s)
 	}
 }
@@ -115,7 +115,7 @@ func TestStatus_leavesOutWhatTheViewKnowsBetter(t *testing.T) {
 func TestStatus_showsTheFaultOfAServiceThatLooksWell(t *testing.T) {
 	v := swarmOf(1)
 	v.Services = []*model.Service{{Name: "up", Desired: 1, Running: 1}, {Name: "down", Desired: 1}}
-	var report doctor.Report
+	var report doctorreport.Report
 	for _, name := range []string{"up", "down", "removed"} {
 		report.Findings = append(report.Findings, finding.Finding{Check: finding.Replicas, Subject: finding.OfService(name)})
 	}

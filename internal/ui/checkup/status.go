@@ -3,7 +3,7 @@ package checkup
 import (
 	"time"
 
-	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/model/doctorreport"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -34,7 +34,7 @@ type result struct {
 }
 
 // next returns the result after another examination. If that has failed, the former faults stay.
-func (r result) next(found doctor.Report, err error, v *model.View, now time.Time) result {
+func (r result) next(found doctorreport.Report, err error, v *model.View, now time.Time) result {
 	if err != nil {
 		r.failure, r.failed = err.Error(), now
 		return r

@@ -70,6 +70,10 @@ func explainLabel(name, value string, spec *swarmv1.ServiceSpec) string {
 		}
 	case skeplabel.Standby:
 		return "Another node keeps a copy of each replica's data, which is renewed every " + value + "."
+	case skeplabel.Failover:
+		if skeplabel.FailoverWaitOf(a) > 0 {
+			return "If the node with its data is silent for " + value + ", the standby takes over by itself, without the newest writes."
+		}
 	}
 	return choices[name+"="+value]
 }

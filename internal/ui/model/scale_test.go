@@ -18,9 +18,10 @@ import (
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
-	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/wire"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/node/swarmtest"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -59,7 +60,7 @@ func BenchmarkModel(b *testing.B) {
 		for b.Loop() {
 			ctx, cancel := context.WithCancel(b.Context())
 			w := &untilComplete{header: http.Header{}, done: cancel}
-			routes.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, swarmapi.WatchPath, http.NoBody))
+			routes.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, wire.WatchPath, http.NoBody))
 			b.ReportMetric(float64(w.bytes)/1e6, "MB")
 		}
 		b.ReportMetric(float64((cpuTime(b)-before).Milliseconds())/float64(b.N), "cpu-ms/op")

@@ -1,8 +1,10 @@
 package model
 
 import (
+	"cmp"
 	"slices"
 
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -18,6 +20,8 @@ type StackData struct {
 	LacksLabel bool
 	// Lost has one volume for each different problem that keeps tasks from their data.
 	Lost []*volumestatus.Volume
+	// Forecast says what would become of the stack without each machine. It is nil if the leader is older.
+	Forecast *forecast.Stack
 	// CanFailOver is set if the managers offer a failover. That of a directory needs an admin.
 	CanFailOver bool
 }
@@ -30,8 +34,10 @@ func (v *View) DataOf(stack string) (d StackData) {
 			continue
 		}
 		d.Homes = append(d.Homes, s.Current.Node.String())
+		d.Forecast = cmp.Or(d.Forecast, s.Forecast)
 		if !s.Standby.HasCopy() {
-			d.Uncopied, d.LacksLabel = append(d.Uncopied, s.Name), d.LacksLabel || s.Standby == nil
+			d.Uncopied = append(d.Uncopied, s.Name)
+			d.LacksLabel = d.LacksLabel || s.Standby == nil
 		} else if d.Copy == nil || s.Standby.Time.Before(d.Copy.Time) {
 			d.Copy = s.Standby
 		}
@@ -44,4 +50,10 @@ func (v *View) DataOf(stack string) (d StackData) {
 	}
 	d.Homes = slices.Compact(slices.Sorted(slices.Values(d.Homes)))
 	return d
+}
+
+// BreaksPromise reports whether the stack asks for a failover, and would stay down without some machine.
+func (d StackData) BreaksPromise() bool {
+	isLasting := func(t forecast.Threat) bool { return !t.IsPending }
+	return d.Forecast != nil && d.Forecast.AsksForFailover && len(d.Lost) == 0 && slices.ContainsFunc(d.Forecast.Threats(), isLasting)
 }

@@ -49,6 +49,10 @@ func hasNodes(all []*model.Volume) bool {
 
 func volumeState(s *volumestatus.Volume) (state, string) {
 	switch {
+	case s.Move != nil && s.Move.Error != "":
+		return state{model.Failed, s.Move.Kind.String()}, "It cannot finish: " + s.Move.Error
+	case s.Move != nil && s.Move.Kind != localvolume.PlainMove:
+		return state{model.Waiting, s.Move.Kind.String()}, fmt.Sprintf("On %s: %s.", s.Move.To, s.Move.Phase)
 	case s.Move != nil:
 		step := string(s.Move.Phase)
 		if s.Move.IsCopying() && s.Move.Size > 0 {

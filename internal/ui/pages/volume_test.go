@@ -9,6 +9,7 @@ import (
 
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -143,6 +144,22 @@ func TestStacks_showFailoverAuto(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestStack_showsWhatTheLossOfAMachineWouldMean(t *testing.T) {
+	v := stackView(1)
+	v.TracksVolumes = true
+	answer := &forecast.Stack{Name: "shop", AsksForFailover: true, Losses: []forecast.Loss{
+		{Hostname: "n1", Outcome: forecast.Returns, Outage: time.Minute, UsualLoss: time.Second, MaxLoss: time.Hour},
+		{Hostname: "n2", Outcome: forecast.StaysDown, Obstacle: &forecast.Obstacle{Reason: "it is pinned", Remedy: "unpin it"}},
+	}}
+	v.Volumes = []*model.Volume{{Status: &volumestatus.Volume{
+		Name: "shop_db", Stack: "shop", Current: &volumestatus.Copy{}, Services: []string{"shop_s0"}, Forecast: answer,
+		Standby: &volumestatus.Standby{Node: &volumestatus.Node{Hostname: "n3"}, Time: time.Now()},
+	}}}
+	wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks/shop"), http.StatusOK,
+		"is back within 1m if n1 dies", "stays down if n2 dies: it is pinned; unpin it.")
+	wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks"), http.StatusOK, "not protected")
 }
 
 func TestStacks_showTheirLastSnapshot(t *testing.T) {

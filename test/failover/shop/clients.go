@@ -85,7 +85,8 @@ func (s *Shop) Verify(ctx context.Context, home *labswarm.Node, safeUntil time.T
 	slices.Sort(rows)
 	for _, ack := range acks {
 		if _, found := slices.BinarySearch(rows, strconv.Itoa(ack.Number)); !found && !s.givenUp[ack.Number] {
-			lost, s.givenUp[ack.Number] = append(lost, ack), true
+			lost = append(lost, ack)
+			s.givenUp[ack.Number] = true
 		}
 	}
 	if len(lost) > 0 && lost[0].Acked.Before(safeUntil) {

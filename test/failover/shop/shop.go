@@ -25,8 +25,9 @@ var composeFile string
 
 // These are as in the Compose file.
 const (
-	image                  = "shop:1"
-	sitePort, databasePort = 8080, 5432
+	image        = "shop:1"
+	sitePort     = 8080
+	databasePort = 5432
 )
 
 // Shop is the swarm with its stack.
@@ -76,7 +77,7 @@ func (s *Shop) install(ctx context.Context) error {
 	if err := s.loadImage(ctx); err != nil {
 		return err
 	}
-	if err := s.Deploy(ctx, true); err != nil {
+	if err := s.Deploy(ctx, "auto"); err != nil {
 		return err
 	}
 	return scenario.Poll(ctx, pollInterval, waitLimit, func(ctx context.Context) error {
@@ -89,7 +90,8 @@ func (s *Shop) install(ctx context.Context) error {
 }
 
 func (s *Shop) loadImage(ctx context.Context) error {
-	web, archive := filepath.Join(s.env.Dir, "web"), filepath.Join(s.env.Dir, "shop.tar")
+	web := filepath.Join(s.env.Dir, "web")
+	archive := filepath.Join(s.env.Dir, "shop.tar")
 	build := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", web, "github.com/skep/skep/test/failover/shop/web")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if _, err := process.Run(build); err != nil {
@@ -106,12 +108,9 @@ func (s *Shop) loadImage(ctx context.Context) error {
 	return s.Lab.Load(ctx, archive)
 }
 
-// Deploy deploys the stack, with or without failover: auto.
-func (s *Shop) Deploy(ctx context.Context, auto bool) error {
-	text := fmt.Sprintf("%sx-skep:\n  standby: %s\n", composeFile, s.interval)
-	if auto {
-		text += "  failover: auto\n"
-	}
+// Deploy deploys the stack with a value for the key failover.
+func (s *Shop) Deploy(ctx context.Context, failover string) error {
+	text := fmt.Sprintf("%sx-skep:\n  standby: %s\n  failover: %s\n", composeFile, s.interval, failover)
 	file := filepath.Join(s.env.Dir, "compose.yaml")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		return err

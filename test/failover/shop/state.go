@@ -16,13 +16,18 @@ import (
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-const pollInterval, waitLimit = 500 * time.Millisecond, 4 * time.Minute
+const (
+	pollInterval = 500 * time.Millisecond
+	waitLimit    = 4 * time.Minute
+)
 
 // State has the roles of the three nodes, and the time of the last finished copy.
 type State struct {
 	Home, Standby, Third *labswarm.Node
 	Leader               *labswarm.Node
 	Copied               time.Time
+	// Outage is what the managers expect of the loss of Home.
+	Outage time.Duration
 }
 
 // AwaitReady waits until the stack would fail over to a copy from after some time.
@@ -53,6 +58,7 @@ func (s *Shop) State() (State, error) {
 	}
 	v := volumes[i]
 	state := State{Leader: leader, Home: s.node(v.Current.Node.Hostname), Standby: s.node(v.Standby.Node.Hostname), Copied: v.Standby.Time}
+	state.Outage = v.Forecast.Without(v.Current.Node.ID).Outage
 	for _, n := range s.Nodes {
 		if n != state.Home && n != state.Standby {
 			state.Third = n

@@ -81,7 +81,8 @@ func (c *Client) Await(ctx context.Context, count int) error {
 func (c *Client) Outage(since time.Time) (longest time.Duration) {
 	for _, ack := range c.Acks() {
 		if ack.Acked.After(since) {
-			longest, since = max(longest, ack.Acked.Sub(since)), ack.Acked
+			longest = max(longest, ack.Acked.Sub(since))
+			since = ack.Acked
 		}
 	}
 	return max(longest, time.Since(since))

@@ -97,12 +97,7 @@ func (f *Freezer) While(
 	}
 	defer stopWatchdog()
 	began := time.Now()
-	for _, group := range current.Cgroups { // so that all stop at the same time
-		err = cmp.Or(err, group.set(group.Frozen))
-	}
-	for _, group := range current.Cgroups {
-		err = cmp.Or(err, group.freeze(ctx))
-	}
+	err = freezeAll(ctx, current.Cgroups)
 	if err == nil {
 		err = work(ctx)
 	}
@@ -113,6 +108,21 @@ func (f *Freezer) While(
 	}
 	err = errors.Join(cmp.Or(context.Cause(ctx), err), f.thaw(current))
 	return min(current.ended.Sub(began), f.limit), err
+}
+
+// freezeAll blocks until the processes of all groups have stopped. The caller must thaw them, even after an error.
+func freezeAll(ctx context.Context, groups map[string]cgroup) error {
+	for _, group := range groups { // so that all stop at the same time
+		if err := group.set(group.Frozen); err != nil {
+			return err
+		}
+	}
+	for _, group := range groups {
+		if err := group.freeze(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (f *Freezer) prepare(containers []Container) (*freeze, error) {

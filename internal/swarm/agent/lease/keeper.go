@@ -5,6 +5,7 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,23 +22,33 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/durable"
+	"github.com/skep/skep/internal/lib/lastseen"
+	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 const (
-	// renewInterval is the time between two renewals, and retryInterval that after a failed one.
-	renewInterval, retryInterval = 5 * time.Second, time.Second
-	// askTimeout limits a question to the managers, and fenceTimeout the work on all fences.
-	askTimeout, fenceTimeout = 4 * time.Second, 15 * time.Second
-	// A shutdown waits for a move for up to moveTimeout, but only for electionTimeout without an answer of the managers.
-	moveTimeout, electionTimeout = 5 * time.Minute, 15 * time.Second
+	// A lease is renewed renewalsPerLease times in its length, and at least once in maxRenewInterval.
+	renewalsPerLease = 10
+	maxRenewInterval = 5 * time.Second
+	// retryInterval is the pause after a failed renewal.
+	retryInterval = time.Second
+	// maxAskTimeout limits a request to the managers. With a short lease, the limit is a quarter of its length.
+	maxAskTimeout = 4 * time.Second
+	// fenceTimeout limits the update of all fences.
+	fenceTimeout = 15 * time.Second
+	// moveTimeout is how long a shutdown waits for a move.
+	moveTimeout = 5 * time.Minute
+	// electionTimeout is how long a shutdown waits while no manager answers.
+	electionTimeout = 15 * time.Second
 )
 
 // ErrOldManagers means that no manager has answered, and that one is too old to know of leases.
 var ErrOldManagers = errors.New("the managers do not support leases")
 
-// Config configures a Keeper. Only Findings may be nil.
+// Config configures a Keeper. Probe, DescriptionChanged and Findings may be nil.
 type Config struct {
 	// Ask returns a manager's answer, from a state that is not older than the call.
 	Ask func(context.Context) (*skepv1.LeasesResponse, error)
@@ -45,8 +56,15 @@ type Config struct {
 	AskWitness func(ctx context.Context, nodeID, leaseID string) bool
 	Fences     Fences
 	// File keeps the last answer through a restart of skep. It must not survive a reboot.
-	File     string
-	Findings *finding.Set
+	File string
+	// VouchFile keeps for how long this node has vouched. It must survive a reboot.
+	VouchFile string
+	// Probe writes to the disk of a volume. It may block for as long as the disk does. The errors that matter are
+	// ErrBrokenDisk and ErrFullDisk.
+	Probe func(ctx context.Context, volume string) error
+	// DescriptionChanged is called when the result of [Keeper.Plugins] has changed. It must not block.
+	DescriptionChanged func()
+	Findings           *finding.Set
 }
 
 // Fences cuts tasks off from all clients. Both methods do nothing for a task that does not run.
@@ -62,7 +80,17 @@ type Keeper struct {
 	cfg    Config
 	answer atomic.Pointer[skepv1.LeasesResponse] // the latest one
 	// isIdle is set while the node has no leases, and no fence is left to remove. The leader calls Read when that changes.
-	isIdle atomic.Bool
+	isIdle  atomic.Bool
+	vouched *vouchLog
+	disks   disks
+	// asked has the time at which each home has last asked this process to vouch, by its ID. An earlier process may have
+	// vouched until the time began.
+	asked lastseen.Table
+	began time.Time
+	// shortened is notified when the result of shortest has fallen.
+	shortened wake.Signal
+	// isRestarting is set by PrepareRestart.
+	isRestarting atomic.Bool
 
 	// turn orders all questions and changes of fences, so that no older answer overrides a newer one. It guards the
 	// fields below.
@@ -76,7 +104,9 @@ type Keeper struct {
 
 // New returns a Keeper.
 func New(cfg Config) *Keeper {
-	k := &Keeper{cfg: cfg, turn: semaphore.NewWeighted(1), saved: new(skepv1.LeasesResponse)}
+	k := &Keeper{cfg: cfg, turn: semaphore.NewWeighted(1), saved: new(skepv1.LeasesResponse), vouched: openVouchLog(cfg.VouchFile)}
+	k.began = time.Now()
+	k.shortened = wake.New()
 	data, err := os.ReadFile(cfg.File)
 	k.mayHaveFences = err == nil
 	_ = proto.Unmarshal(data, k.saved) // it is written in one step
@@ -86,17 +116,52 @@ func New(cfg Config) *Keeper {
 
 // Run renews the leases until ctx is done.
 func (k *Keeper) Run(ctx context.Context) {
-	for pause := time.Duration(0); backoff.Sleep(ctx, pause) == nil; {
-		pause = renewInterval
-		if k.isIdle.Load() {
-			continue
+	var probed time.Time
+	for {
+		if time.Since(probed) >= probeInterval {
+			probed = time.Now()
+			k.probeDisks(ctx)
 		}
-		err := k.Read(ctx)
-		isAtRisk := func(l *skepv1.Lease) bool { return err != nil || !l.GetValid() }
+		var err error
+		if !k.isIdle.Load() {
+			err = k.Read(ctx)
+		}
+		if k.pause(ctx, err) != nil {
+			return
+		}
+	}
+}
+
+// pause blocks until the next renewal is due. failure is that of the last one. The leader may call Read meanwhile, and so give
+// this node a shorter lease. The pause then begins again.
+func (k *Keeper) pause(ctx context.Context, failure error) error {
+	for {
+		pause := min(k.shortest()/renewalsPerLease, maxRenewInterval)
+		isAtRisk := func(l *skepv1.Lease) bool { return failure != nil || !l.GetValid() }
 		if slices.ContainsFunc(k.answer.Load().GetHeld(), isAtRisk) {
 			pause = retryInterval
 		}
+		select {
+		case <-time.After(pause):
+			return nil
+		case <-k.shortened:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
+}
+
+// shortest returns the length of the shortest lease that this node holds, but no more than localvolume.LeaseTime.
+func (k *Keeper) shortest() time.Duration {
+	shortest := localvolume.LeaseTime
+	for _, l := range k.answer.Load().GetHeld() {
+		shortest = min(shortest, lengthOf(l))
+	}
+	return shortest
+}
+
+func lengthOf(l *skepv1.Lease) time.Duration {
+	return cmp.Or(time.Duration(l.GetLengthNanoseconds()), localvolume.LeaseTime)
 }
 
 // Read asks the managers, renews the leases and sets the fences. If it returns nil, the node will never again act on a
@@ -106,8 +171,10 @@ func (k *Keeper) Read(ctx context.Context) error {
 		return err
 	}
 	defer k.turn.Release(1)
-	end := time.Now().Add(localvolume.LeaseTime)
-	asking, cancel := context.WithTimeout(ctx, askTimeout)
+	asked := time.Now()
+	shortest := k.shortest()
+	formerEnds := k.taskEnds()
+	asking, cancel := context.WithTimeout(ctx, min(shortest/4, maxAskTimeout))
 	defer cancel()
 	answer, err := k.cfg.Ask(asking)
 	if err != nil {
@@ -116,8 +183,18 @@ func (k *Keeper) Read(ctx context.Context) error {
 	hasLeases := len(answer.GetHeld())+len(answer.GetWitnessed()) > 0
 	k.isIdle.Store(k.isIdle.Load() && !hasLeases)
 	k.answer.Store(answer)
-	k.renew(ctx, end, err == nil)
-	localErr := errors.Join(k.save(), k.setFences(ctx))
+	if k.shortest() < shortest {
+		k.shortened.Notify()
+	}
+	k.renew(ctx, asked, err == nil)
+	if err == nil {
+		k.vouched.noteAnswer(answer.GetWitnessed())
+	}
+	k.vouched.save()
+	saveErr := k.save()
+	// Set the fences even if the answer could not be saved. Otherwise they would close on tasks with a valid lease.
+	fenceErr := k.setFences(ctx, k.endsOfLeavers(formerEnds, asked))
+	localErr := errors.Join(saveErr, fenceErr)
 	k.report(localErr)
 	if err == nil || errors.Is(err, ErrOldManagers) {
 		k.isIdle.Store(!hasLeases && localErr == nil)
@@ -125,8 +202,11 @@ func (k *Keeper) Read(ctx context.Context) error {
 	return errors.Join(err, localErr)
 }
 
-// renew extends the valid leases to end. Unless the managers have just answered, it asks their witnesses.
-func (k *Keeper) renew(ctx context.Context, end time.Time, isAnswered bool) {
+// renew extends the valid leases, from the time at which the managers were asked. Unless they have answered, it asks the witnesses.
+func (k *Keeper) renew(ctx context.Context, asked time.Time, isAnswered bool) {
+	if !isAnswered {
+		asked = time.Now()
+	}
 	held := k.answer.Load().GetHeld()
 	isGranted := make([]bool, len(held))
 	var asking sync.WaitGroup
@@ -140,10 +220,31 @@ func (k *Keeper) renew(ctx context.Context, end time.Time, isAnswered bool) {
 	for i, l := range held {
 		ends[l.GetId()] = k.ends[l.GetId()]
 		if isGranted[i] {
-			ends[l.GetId()] = end
+			ends[l.GetId()] = asked.Add(lengthOf(l))
 		}
 	}
 	k.ends = ends
+}
+
+// endsOfLeavers returns the ends for the tasks that were under a lease, and that the latest answer does not list at all.
+// formerEnds is the result of taskEnds before that answer.
+//
+// No later answer changes their fences, so these would outlast a lease that gets shorter. They close within the shortest
+// possible lease instead.
+func (k *Keeper) endsOfLeavers(formerEnds map[string]time.Time, asked time.Time) map[string]time.Time {
+	listed := k.taskEnds()
+	latest := asked.Add(skeplabel.MinFailoverWait)
+	ends := map[string]time.Time{}
+	for id, end := range formerEnds {
+		if _, isListed := listed[id]; isListed || slices.Contains(k.answer.Load().GetFreeTaskIds(), id) {
+			continue
+		}
+		ends[id] = end
+		if end.After(latest) {
+			ends[id] = latest
+		}
+	}
+	return ends
 }
 
 func (k *Keeper) save() error {
@@ -160,8 +261,8 @@ func (k *Keeper) save() error {
 	return nil
 }
 
-// setFences brings the fences up to date. Those of all other tasks stay as they are, and close by themselves.
-func (k *Keeper) setFences(ctx context.Context) error {
+// setFences brings the fences up to date. leavers is the result of endsOfLeavers.
+func (k *Keeper) setFences(ctx context.Context, leavers map[string]time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, fenceTimeout)
 	defer cancel()
 	var work errgroup.Group
@@ -169,6 +270,9 @@ func (k *Keeper) setFences(ctx context.Context) error {
 		if !end.IsZero() { // or else the fence still has the end that an earlier process has set
 			work.Go(func() error { return k.cfg.Fences.Fence(ctx, id, end) })
 		}
+	}
+	for id, end := range leavers {
+		work.Go(func() error { return k.cfg.Fences.Fence(ctx, id, end) })
 	}
 	free := k.answer.Load().GetFreeTaskIds()
 	for _, id := range free {
@@ -203,9 +307,9 @@ func (k *Keeper) report(err error) {
 	for _, end := range k.taskEnds() {
 		if err != nil {
 			f.Cause = fmt.Sprintf("The node cannot pass the lease of its data on to a task: %v.", err)
-			f.Remedy = "Check its engine. The task is cut off from its clients within a minute."
+			f.Remedy = "Check its engine. The task is cut off from its clients when the lease ends."
 		} else if !end.IsZero() && time.Now().After(end) {
-			f.Cause = "The lease of the node's data has expired, so its tasks with failover: auto are cut off from their clients."
+			f.Cause = "The lease of the node's data has expired, so its tasks with an automatic failover are cut off from their clients."
 			f.Remedy = "Mend the connection to the managers. The tasks then go on, unless their standby has taken over."
 		}
 	}
@@ -216,11 +320,30 @@ func (k *Keeper) report(err error) {
 	}
 }
 
-// Vouches reports whether this node has the standby of a lease of another node, and knows of no revocation.
+// Vouches reports whether this node has the standby of a lease of another node, and knows of no revocation. That node then
+// renews its lease.
 func (k *Keeper) Vouches(homeID, leaseID string) bool {
-	return slices.ContainsFunc(k.answer.Load().GetWitnessed(), func(l *skepv1.Lease) bool {
-		return l.GetValid() && l.GetId() == leaseID && l.GetPeerId() == homeID
-	})
+	k.asked.Note(homeID, time.Now()) // before the look at the answer, so that Report misses no renewal
+	for _, l := range k.answer.Load().GetWitnessed() {
+		if l.GetValid() && l.GetId() == leaseID && l.GetPeerId() == homeID {
+			k.vouched.add(l.GetCopyId(), lengthOf(l))
+			return true
+		}
+	}
+	return false
+}
+
+// Report calls Read, and returns what the leader must know of this node's leases.
+func (k *Keeper) Report(ctx context.Context) (localvolume.LeaseReport, error) {
+	report := localvolume.LeaseReport{Vouched: map[string]time.Duration{}, Silence: map[string]time.Duration{}}
+	if err := k.Read(ctx); err != nil {
+		return report, err
+	}
+	for _, l := range k.answer.Load().GetWitnessed() {
+		report.Vouched[l.GetId()] = k.vouched.of(l.GetCopyId())
+		report.Silence[l.GetId()] = time.Since(k.asked.Last(l.GetPeerId(), k.began))
+	}
+	return report, nil
 }
 
 // AwaitMoves blocks while data that this node holds under a lease is on its way to another node.

@@ -81,11 +81,13 @@ func TestRead_countsFromTheQuestionAndLiftsAFenceOnlyAtTheManagersWord(t *testin
 		end := time.Now().Add(localvolume.LeaseTime)
 		m.read(t, &skepv1.LeasesResponse{Held: leases(true)})
 		m.wantFence(t, end)
-		for _, answer := range []*skepv1.LeasesResponse{nil, {Held: leases(false)}, {}} {
+		for _, answer := range []*skepv1.LeasesResponse{nil, {Held: leases(false)}} {
 			m.restart()
 			m.read(t, answer)
 			m.wantFence(t, end)
 		}
+		m.read(t, &skepv1.LeasesResponse{})
+		m.wantFence(t, time.Time{})
 		if m.read(t, &skepv1.LeasesResponse{FreeTaskIds: []string{"db"}}); m.fence != nil {
 			t.Error("a free task is fenced")
 		}
@@ -130,12 +132,14 @@ func TestStart_afterABootNeedsTheManagers(t *testing.T) {
 		"old managers": {failure: lease.ErrOldManagers, starts: true},
 	} {
 		onMachine(t, func(t *testing.T, m *machine) {
-			m.answer, m.failure = c.answer, c.failure
+			m.answer = c.answer
+			m.failure = c.failure
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			hasStarted := false
 			err := m.Start(ctx, task, func() error {
-				hasStarted, m.fence = true, nil // a new container has none
+				hasStarted = true
+				m.fence = nil // a new container has none
 				return nil
 			})
 			if hasStarted != c.starts || (m.fence != nil) != c.isFenced {

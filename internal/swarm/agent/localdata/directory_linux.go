@@ -80,7 +80,7 @@ func examine(path string) (Data, error) {
 		return Data{}, err
 	}
 	defer dir.Close()
-	names, err := dir.Readdirnames(2)
+	names, err := dir.Readdirnames(3)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return Data{}, err
 	}
@@ -88,16 +88,25 @@ func examine(path string) (Data, error) {
 	if err != nil {
 		return Data{}, err
 	}
+	if isMountPoint && isHalfReplaced(path) {
+		return Data{}, fmt.Errorf("%s: %w", path, ErrHalfReplaced)
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "lost+found" || name == localvolume.CopiesName })
 	linkTarget, _ := os.Readlink(path) // empty unless the path is a link
 	data := Data{
 		Exists: true, KeepsData: !sharedTypes.MatchString(fsType),
-		Empty:        len(names) == 0 || slices.Equal(names, []string{"lost+found"}),
+		Empty:        len(names) == 0,
 		isRedirected: linkTarget != "" || isMountPoint,
 	}
 	if data.KeepsData {
 		data.Token, err = identify(int(dir.Fd()), fsType)
 	}
 	return data, err
+}
+
+func isHalfReplaced(mountPoint string) bool {
+	_, err := os.Lstat(filepath.Join(mountPoint, localvolume.CopiesName, localvolume.IncomingName))
+	return err == nil
 }
 
 // examineFile describes a path that is no directory.

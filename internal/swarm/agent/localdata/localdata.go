@@ -15,7 +15,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -34,6 +33,9 @@ const readTimeout = 30 * time.Second
 // ErrHidden means that this process cannot tell what the engine would mount, as in a container.
 var ErrHidden = errdefs.ErrNotImplemented.WithMessage("skep daemon does not see the files of its engine")
 
+// ErrHalfReplaced means that a mount point has only a part of its new data; see localvolume.IncomingName.
+var ErrHalfReplaced = errors.New("the replacement of its files is not finished")
+
 // Machine reads the file systems of an engine's machine. It is safe for concurrent use.
 type Machine struct {
 	// Dial connects to the engine.
@@ -48,7 +50,8 @@ type Machine struct {
 type Data struct {
 	Exists, KeepsData bool
 	Token             string
-	// Empty is set if the data certainly has no entry other than lost+found, or is a file without content.
+	// Empty is set if the data certainly has no entry other than lost+found and localvolume.CopiesName, or is a file
+	// without content.
 	Empty bool
 
 	isRedirected bool // the path is a symbolic link or a mount point
@@ -118,13 +121,10 @@ func (m *Machine) read(ctx context.Context, name string, examine func(context.Co
 
 // DirectoryOf returns the directory that containers get from a local volume, or "" if the engine mounts a disk for them.
 func DirectoryOf(v *volume.Volume) string {
-	switch device, flags := v.Options["device"], strings.Split(v.Options["o"], ","); {
-	case device == "":
+	if v.Options["device"] == "" {
 		return v.Mountpoint
-	case slices.Contains(flags, "bind"), slices.Contains(flags, "rbind"):
-		return device
 	}
-	return ""
+	return localvolume.BoundDirectory(v.Options)
 }
 
 // contentsOf describes the directory that containers get from a volume, whether or not one has mounted it now.

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -89,59 +90,78 @@ func (n Node) export(
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-// Part is a volume or a path that an import replaces.
-type Part struct {
-	// From is its name in the archive.
-	Name, From string
-	// SetsAside lets the import rename the files that are at a path. Without it, the path must have none.
-	SetsAside bool
-}
-
-// Import replaces the data of some parts, and returns volumestatus.Imported.Older by name. Several parts need a node
-// with the capability StackData.
-func (n Node) Import(ctx context.Context, files Files, parts []Part) (older map[string]string, err error) {
-	var lines string
-	err = n.upload(ctx, importRequest(opImport, "", files.Stack, parts), files, clientTimeout, &lines)
-	return olderByName(parts, lines), err
-}
-
-// StageImport is the first half of Import: it stages and checks an archive, while containers may still use the data.
-// It ends and removes earlier attempts for the same parts.
-func (n Node) StageImport(ctx context.Context, attempt string, files Files, parts []Part) error {
+// StageImport stages and checks an archive, while containers may still use the data. It ends and removes earlier attempts
+// for the same parts.
+func (n Node) StageImport(ctx context.Context, attempt string, files Files, parts []localvolume.Part) error {
 	return n.upload(ctx, importRequest(opImportStage, attempt, files.Stack, parts), files, clientTimeout, new(string))
 }
 
-// CommitImport is the second half of Import. While a part is in use, it changes nothing, and can be repeated.
-func (n Node) CommitImport(ctx context.Context, attempt string, parts []Part) (older map[string]string, err error) {
-	var lines string
-	err = n.call(ctx, importRequest(opImportCommit, attempt, "", parts), &lines)
-	return olderByName(parts, lines), explainUnsupported(err)
+// StageOlder is StageImport for the older copies on this node that Part.From names.
+func (n Node) StageOlder(ctx context.Context, attempt, stack string, parts []localvolume.Part) error {
+	return explainUnsupported(n.callWithin(ctx, copyTimeout, importRequest(opOlderStage, attempt, stack, parts), nil))
 }
 
-// DiscardImport removes what is left of a StageImport.
-func (n Node) DiscardImport(ctx context.Context, attempt string, parts []Part) (err error) {
-	for _, part := range parts {
-		err = cmp.Or(err, n.Discard(ctx, part.Name, importMark+attempt))
+// CheckImport is localvolume.Imports.CheckImport for this node.
+func (n Node) CheckImport(ctx context.Context, attempt string, parts []localvolume.Part, mayBeUsed bool) error {
+	request := importRequest(opImportCheck, attempt, "", parts)
+	request.URL.RawQuery += "&used=" + strconv.FormatBool(mayBeUsed)
+	if err := n.call(ctx, request, nil); err != nil && !errors.Is(err, ErrUnsupported) {
+		return fmt.Errorf("cannot replace %s on node %s: %w", namesOf(parts), n.Name, err)
 	}
-	return err
+	return nil
 }
 
-func importRequest(operation, attempt, stack string, parts []Part) *http.Request {
+// CommitImport is localvolume.Imports.CommitImport for this node.
+func (n Node) CommitImport(ctx context.Context, attempt string, parts []localvolume.Part) (older map[string]string, err error) {
+	var lines string
+	if err := n.call(ctx, importRequest(opImportCommit, attempt, "", parts), &lines); err != nil {
+		return nil, fmt.Errorf("cannot replace %s on node %s: %w", namesOf(parts), n.Name, explainUnsupported(err))
+	}
+	older = map[string]string{}
+	for i, line := range strings.SplitN(lines, "\n", len(parts)) {
+		older[parts[i].Name] = line
+	}
+	return checkedOlder(older), nil
+}
+
+func namesOf(parts []localvolume.Part) string {
+	var names []string
+	for _, part := range parts {
+		names = append(names, part.Name)
+	}
+	return words.List(names)
+}
+
+// DiscardImport is localvolume.Imports.DiscardImport for this node. It tries all parts even if one fails, and returns the first error.
+func (n Node) DiscardImport(ctx context.Context, attempt string, parts []localvolume.Part) error {
+	var firstErr error
+	for _, part := range parts {
+		err := n.Discard(ctx, part.Name, importMark+attempt)
+		firstErr = cmp.Or(firstErr, err)
+	}
+	return firstErr
+}
+
+func importRequest(operation, attempt, stack string, parts []localvolume.Part) *http.Request {
 	encoded, _ := json.Marshal(parts) // it cannot fail
 	query := url.Values{"name": {parts[0].Name}, "stack": {stack}, "parts": {string(encoded)}, "attempt": {attempt}}
 	return newRequest(http.MethodPost, anyName, operation, query)
 }
 
-func olderByName(parts []Part, lines string) map[string]string {
-	older := map[string]string{}
-	for i, line := range strings.SplitN(lines, "\n", len(parts)) {
-		older[parts[i].Name] = PlainText(line)
-	}
+// maxOlderName is the length in bytes of the longest path.
+const maxOlderName = 4096
+
+// checkedOlder drops the entries of a node's report that cannot be older copies. Users are told to delete these names.
+func checkedOlder(older map[string]string) map[string]string {
+	maps.DeleteFunc(older, func(_, name string) bool {
+		isName := IsVolumeName(name) || localvolume.IsDirectory(name) && name == words.Printable(name)
+		return !isName || len(name) > maxOlderName || localvolume.OlderSince(name).IsZero()
+	})
 	return older
 }
 
 // RenewStandby is localvolume.Standbys.RenewStandby for two nodes.
-func RenewStandby(ctx context.Context, s *localvolume.Standby, from, to Node) (cost localvolume.RoundCost, err error) {
+func RenewStandby(ctx context.Context, s *localvolume.Standby, from, to Node, stopped ...string) (cost localvolume.RoundCost, err error) {
 	r := &relay{volume: strings.Join(s.Volumes(), ", "), from: from, to: to, patience: copyTimeout}
 	query := tokensQuery(s.Tokens)
 	indexes, err := r.agreeOnBase(ctx, s.ID, query)
@@ -151,7 +171,8 @@ func RenewStandby(ctx context.Context, s *localvolume.Standby, from, to Node) (c
 	r.progress = func(copied int64) { cost.Sent = indexes + copied }
 	query.Set("time", s.Time.Format(time.RFC3339Nano))
 	query.Set("interval", s.Interval.String())
-	query["stopped"] = s.Stopped
+	query.Set("defines", "1")
+	query["stopped"] = stopped
 	err = r.run(ctx, newRequest(http.MethodPost, s.ID, opRound, query), newRequest(http.MethodPost, s.ID, opStandbyStore, query))
 	if err == nil { // these are only shown
 		cost.Frozen, _ = time.ParseDuration(r.export.Trailer.Get(frozenTrailer))
@@ -159,6 +180,28 @@ func RenewStandby(ctx context.Context, s *localvolume.Standby, from, to Node) (c
 		cost.NoSnapshot = PlainText(r.export.Trailer.Get(noSnapshotTrailer))
 	}
 	return cost, err
+}
+
+// ConfirmStandby is localvolume.Standbys.ConfirmStandby for two nodes. It returns an error in place of false.
+func ConfirmStandby(ctx context.Context, s *localvolume.Standby, from, to Node) error {
+	query := tokensQuery(s.Tokens)
+	query.Set("interval", s.Interval.String())
+	var generation string
+	if err := from.call(ctx, newRequest(http.MethodPost, s.ID, opUnchanged, query), &generation); err != nil {
+		return err
+	}
+	if generation == "" {
+		return errors.New("the data may have changed")
+	}
+	query.Set("base", PlainText(generation))
+	query.Set("time", s.Time.Format(time.RFC3339Nano))
+	return to.call(ctx, newRequest(http.MethodPost, s.ID, opStandbyConfirm, query), nil)
+}
+
+// StandbyTime is localvolume.Standbys.StandbyTime for this node.
+func (n Node) StandbyTime(ctx context.Context, s *localvolume.Standby) (at time.Time, err error) {
+	err = n.call(ctx, newRequest(http.MethodPost, s.ID, opStandbyTime, nil), &at)
+	return at, err
 }
 
 // agreeOnBase sets the parameter base of a round. If the home has no index of the standby, it gets one from there.
@@ -195,17 +238,36 @@ func (r *relay) agreeOnBase(ctx context.Context, id string, query url.Values) (s
 }
 
 // InstallStandby is localvolume.Standbys.InstallStandby for this node.
-func (n Node) InstallStandby(ctx context.Context, s *localvolume.Standby, asOlder bool) (at time.Time, err error) {
+func (n Node) InstallStandby(ctx context.Context, s *localvolume.Standby, how localvolume.Installation) (localvolume.Installed, error) {
 	query := tokensQuery(s.Tokens)
-	query.Set("aside", "1")                 // the leader has checked the paths
-	replaces, _ := json.Marshal(s.Replaces) // it cannot fail
+	query.Set("aside", "1")                   // the leader has checked the paths
+	replaces, _ := json.Marshal(how.Replaces) // it cannot fail
 	query.Set("replaces", string(replaces))
-	query.Set("older", strconv.FormatBool(asOlder))
+	query.Set("older", strconv.FormatBool(how.AsOlder))
 	query.Set("installs", strconv.Itoa(s.Installs))
-	if err := n.callWithin(ctx, copyTimeout, newRequest(http.MethodPost, s.ID, opStandbyInstall, query), &at); err != nil {
-		return at, fmt.Errorf("cannot use the standby on node %s: %w", n.Name, explainUnsupported(err))
+	query.Set("reports", "1")
+	var answer json.RawMessage
+	var installed localvolume.Installed
+	if err := n.callWithin(ctx, copyTimeout, newRequest(http.MethodPost, s.ID, opStandbyInstall, query), &answer); err != nil {
+		return installed, fmt.Errorf("cannot use the standby on node %s: %w", n.Name, explainUnsupported(err))
 	}
-	return at, nil
+	if json.Unmarshal(answer, &installed.Time) == nil { // release 0.4.0 reports only the time
+		return installed, nil
+	}
+	if err := json.Unmarshal(answer, &installed); err != nil {
+		return installed, fmt.Errorf("node %s has not said whether it has installed the standby", n.Name)
+	}
+	installed.Older = checkedOlder(installed.Older)
+	return installed, nil
+}
+
+// CheckInstall is localvolume.Standbys.CheckInstall for this node. A node before release 0.5.0 checks nothing.
+func (n Node) CheckInstall(ctx context.Context, s *localvolume.Standby) error {
+	err := n.call(ctx, newRequest(http.MethodPost, s.ID, opStandbyCheck, tokensQuery(s.Tokens)), nil)
+	if err != nil && !errors.Is(err, ErrUnsupported) {
+		return fmt.Errorf("node %s cannot install the standby: %w", n.Name, err)
+	}
+	return nil
 }
 
 // RemoveStandby is localvolume.Standbys.RemoveStandby for this node.
@@ -214,11 +276,20 @@ func (n Node) RemoveStandby(ctx context.Context, s *localvolume.Standby) error {
 }
 
 // ReadLeases is localvolume.Standbys.ReadLeases for this node.
-func (n Node) ReadLeases(ctx context.Context) error {
-	if err := n.callWithin(ctx, time.Minute, newRequest(http.MethodPost, anyName, opLeases, nil), nil); err != nil {
-		return fmt.Errorf("node %s has not confirmed the state of the lease: %w", n.Name, explainUnsupported(err))
+func (n Node) ReadLeases(ctx context.Context) (report localvolume.LeaseReport, _ error) {
+	if err := n.callWithin(ctx, time.Minute, newRequest(http.MethodPost, anyName, opLeases, nil), &optional{&report}); err != nil {
+		return report, fmt.Errorf("node %s has not confirmed the state of the lease: %w", n.Name, explainUnsupported(err))
 	}
-	return nil
+	return report, nil
+}
+
+// RemoveLeftCopy is localvolume.Standbys.RemoveLeftCopy for this node.
+func (n Node) RemoveLeftCopy(ctx context.Context, volume string, lastChange int64) (isGone bool, _ error) {
+	query := url.Values{"expendable": {strconv.FormatInt(lastChange, 10)}}
+	if err := n.call(ctx, newRequest(http.MethodPost, volume, opRemoveLeft, query), &isGone); err != nil {
+		return false, fmt.Errorf("cannot remove the older copy of volume %s on node %s: %w", volume, n.Name, err)
+	}
+	return isGone, nil
 }
 
 // PullImage makes the node pull the image of a task that it may get later, if it lacks that image.

@@ -16,10 +16,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-func dataPart() []Part { return []Part{{Name: "data", From: "data"}} }
+func dataPart() []localvolume.Part { return []localvolume.Part{{Name: "data", From: "data"}} }
 
 func tokensFor(names ...string) map[string]string {
 	tokens := map[string]string{}
@@ -36,17 +37,19 @@ func (m *machine) tarOf(names ...string) []byte {
 	return out.Bytes()
 }
 
-func (m *machine) stageTar(attempt string, tar []byte, parts []Part) error {
+func (m *machine) stageTar(attempt string, tar []byte, parts []localvolume.Part) error {
 	return m.StageImport(m.t.Context(), attempt, Files{Stack: "shop", Archive: bytes.NewReader(tar), Interrupt: func() {}}, parts)
 }
 
 func TestCommitImport_replacesAllPartsOfItsAttemptOnceNoneIsUsed(t *testing.T) {
 	withPair(t, "ext4", func(t *testing.T, p *pair) {
-		saved, skipped, dir := p.home.root+"-saved", p.home.root+"-skipped", p.to.root+"-dir"
+		saved := p.home.root + "-saved"
+		skipped := p.home.root + "-skipped"
+		dir := p.to.root + "-dir"
 		writeNote(t, saved, "saved")
 		writeNote(t, skipped, "skipped")
 		writeNote(t, dir, "former")
-		parts := append([]Part{{Name: dir, From: saved, SetsAside: true}}, dataPart()...)
+		parts := append([]localvolume.Part{{Name: dir, From: saved, SetsAside: true}}, dataPart()...)
 		p.to.containers = []string{"db", "db"}
 		must(t, p.to.stageTar("a", p.home.tarOf("data", saved, skipped), parts))
 		_, err := p.to.CommitImport(t.Context(), "a", parts)
@@ -60,6 +63,7 @@ func TestCommitImport_replacesAllPartsOfItsAttemptOnceNoneIsUsed(t *testing.T) {
 		must(t, err)
 		wantNote(t, dir, "saved")
 		wantNote(t, older[dir], "former")
+		must(t, p.to.DiscardImport(t.Context(), "a", parts))
 		if p.to.wantStaged(0); p.to.labels[swarmv1.LabelStack] != "shop" {
 			t.Errorf("the volume has the labels %v", p.to.labels)
 		}
@@ -71,7 +75,8 @@ func TestCommitImport_replacesAllPartsOfItsAttemptOnceNoneIsUsed(t *testing.T) {
 func TestStageImport_takesTheRoomOfEarlierAttempts(t *testing.T) {
 	withMachines(t, func(t *testing.T, from, to *machine) {
 		from.write(strings.Repeat("x", 5<<20))
-		tar, began := from.tarOf("data"), time.Now()
+		tar := from.tarOf("data")
+		began := time.Now()
 		silent, _ := io.Pipe()
 		stalled := make(chan error)
 		go func() {
@@ -93,7 +98,9 @@ func TestStageImport_takesTheRoomOfEarlierAttempts(t *testing.T) {
 
 func TestExportStandby_equalsTheExportOfTheHomeAndHoldsUpNothing(t *testing.T) {
 	withPair(t, "ext4", func(t *testing.T, p *pair) {
-		dir, file, s := p.home.root+"-dir", p.home.root+"-other/note", testStandby()
+		dir := p.home.root + "-dir"
+		file := p.home.root + "-other/note"
+		s := testStandby()
 		writeNote(t, dir, "picture")
 		writeNote(t, p.home.root+"-other", "setting")
 		s.Tokens = tokensFor("data", dir, file)
@@ -105,7 +112,7 @@ func TestExportStandby_equalsTheExportOfTheHomeAndHoldsUpNothing(t *testing.T) {
 		must(t, p.to.ExportStandby(t.Context(), s, tokensFor("data", file), nil, func(export volumestatus.Export) io.Writer {
 			p.home.write("later")
 			_, roundErr := RenewStandby(t.Context(), s, p.home.Node, p.to.Node)
-			_, err := p.to.InstallStandby(t.Context(), testStandby(), false)
+			_, err := p.to.InstallStandby(t.Context(), testStandby(), localvolume.Installation{})
 			if must(t, errors.Join(roundErr, err)); time.Since(export.Time) != time.Hour {
 				t.Errorf("the export has the time %s at %s", export.Time, time.Now())
 			}
@@ -119,7 +126,10 @@ func TestExportStandby_equalsTheExportOfTheHomeAndHoldsUpNothing(t *testing.T) {
 
 func TestExportStandby_hasOneRoundWhileOthersArrive(t *testing.T) {
 	withPair(t, "ext4", func(t *testing.T, p *pair) {
-		const size, rounds = 4 << 20, 5
+		const (
+			size   = 4 << 20
+			rounds = 5
+		)
 		round := func(i byte) error {
 			s := testStandby()
 			s.Time = time.Unix(int64(i), 0)
@@ -152,7 +162,8 @@ func TestExportStandby_hasOneRoundWhileOthersArrive(t *testing.T) {
 
 func TestExportStandby_repeatsAPassThatARoundHasOverlapped(t *testing.T) {
 	withMachines(t, func(t *testing.T, from, to *machine) {
-		p, path := &pair{t, from, to, bytes.Repeat([]byte("x"), 1<<20)}, to.root+"/skep-standby/s/current/"+manifestName
+		p := &pair{t, from, to, bytes.Repeat([]byte("x"), 1<<20)}
+		path := to.root + "/skep-standby/s/current/" + manifestName
 		p.wantRound(101)
 		earlier, err := os.ReadFile(path)
 		time.Sleep(time.Minute)

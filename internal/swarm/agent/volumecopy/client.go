@@ -86,19 +86,23 @@ func (n Node) usage(ctx context.Context, volume string, query url.Values) (Usage
 	for _, number := range []*int64{&u.Bytes, &u.Files, &u.Free} {
 		*number = min(max(*number, 0), most)
 	}
-	for _, text := range []*string{&u.Immovable, &u.CannotReceive, &u.UserMapping} {
+	for _, text := range []*string{&u.Immovable, &u.CannotReceive, &u.UserMapping, &u.Path, &u.OlderBase} {
 		*text = PlainText(*text)
 	}
 	return u, nil
 }
 
 // Install is localvolume.Engines.Install for this node.
-func (n Node) Install(ctx context.Context, volume, attempt string) error {
-	if err := n.call(ctx, newRequest(http.MethodPost, volume, opInstall, attemptQuery(attempt)), nil); err != nil {
-		return &localvolume.TargetError{Err: fmt.Errorf("cannot install volume %s on node %s: %w", volume, n.Name, err)}
+func (n Node) Install(ctx context.Context, volume, attempt string) (older string, err error) {
+	err = n.call(ctx, newRequest(http.MethodPost, volume, opInstall, attemptQuery(attempt)), &optional{&older})
+	if err != nil {
+		return "", &localvolume.TargetError{Err: fmt.Errorf("cannot install volume %s on node %s: %w", volume, n.Name, err)}
 	}
-	return nil
+	return checkedOlder(map[string]string{volume: older})[volume], nil
 }
+
+// optional is an answer that older nodes do not give. Their response has no body.
+type optional struct{ answer any }
 
 // Discard is localvolume.Engines.Discard for this node.
 func (n Node) Discard(ctx context.Context, volume, attempt string) error {
@@ -141,6 +145,12 @@ func (n Node) callWithin(ctx context.Context, timeout time.Duration, r *http.Req
 	}
 	defer conn.Close()
 	resp, err := conn.roundTrip(r) //nolint:bodyclose // closing the connection does that, without reading the rest
+	if o, isOptional := answer.(*optional); isOptional && err == nil {
+		answer = o.answer
+		if resp.ContentLength == 0 {
+			answer = nil
+		}
+	}
 	if err == nil && answer != nil {
 		err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(answer)
 	}

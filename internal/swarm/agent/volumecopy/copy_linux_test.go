@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -52,7 +53,7 @@ func mountMemory(t *testing.T, dir string) {
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) }) // it may have gone with its parent
 }
 
-// machine is a node with an engine that knows only the volume "data".
+// machine is a node with an engine. Only its volume "data" has labels and options.
 type machine struct {
 	Node
 	t      *testing.T
@@ -122,17 +123,30 @@ func (m *machine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var answer any
+	if name, isOlder := strings.CutPrefix(r.URL.Path, "/volumes/data.older-"); isOlder {
+		m.describeOlder(w, r, "data.older-"+name)
+		return
+	}
 	switch r.URL.Path {
 	case "/info":
 		answer = map[string]any{"ID": m.Name, "DockerRootDir": m.root, "SecurityOptions": m.security}
 	case "/volumes/create":
-		var body struct{ Labels map[string]string }
-		must(m.t, errors.Join(json.NewDecoder(r.Body).Decode(&body), os.MkdirAll(m.dataDir(), 0o755)))
-		m.labels = body.Labels
+		var body struct {
+			Name   string
+			Labels map[string]string
+		}
+		must(m.t, json.NewDecoder(r.Body).Decode(&body))
+		must(m.t, os.MkdirAll(m.dirOf(body.Name), 0o755))
+		if body.Name == "data" {
+			m.labels = body.Labels
+		}
 	case "/volumes/data":
 		if _, err := os.Lstat(m.dataDir()); err != nil {
 			http.NotFound(w, r)
 			return
+		}
+		if r.Method == http.MethodDelete {
+			must(m.t, os.RemoveAll(filepath.Dir(m.dataDir())))
 		}
 		answer = map[string]any{"Driver": "local", "Mountpoint": m.dataDir(), "Labels": m.labels, "Options": m.options}
 	case "/containers/json":
@@ -147,6 +161,16 @@ func (m *machine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = map[string]any{"State": map[string]any{"Status": "running", "Running": true}}
 	}
 	_ = dockerapi.WriteJSON(w, http.StatusOK, answer)
+}
+
+func (m *machine) dirOf(volume string) string { return m.root + "/volumes/" + volume + "/_data" }
+
+func (m *machine) describeOlder(w http.ResponseWriter, r *http.Request, name string) {
+	if !exists(m.dirOf(name)) {
+		http.NotFound(w, r)
+		return
+	}
+	_ = dockerapi.WriteJSON(w, http.StatusOK, map[string]any{"Driver": "local", "Mountpoint": m.dirOf(name)})
 }
 
 func (m *machine) write(content string) {
@@ -166,8 +190,9 @@ func (m *machine) wantStaged(want int) {
 	synctest.Wait()
 	outside, _ := filepath.Glob(m.root + "/skep-staging/*")
 	inside, _ := filepath.Glob(m.root + "/volumes/*/skep-staging/*")
-	if len(outside)+len(inside) != want {
-		m.t.Errorf("%s has staged %v %v, want %d", m.Name, outside, inside, want)
+	all := slices.DeleteFunc(append(outside, inside...), func(path string) bool { return strings.HasSuffix(path, ledgerSuffix) })
+	if len(all) != want || want == 0 && len(outside)+len(inside) > 0 {
+		m.t.Errorf("%s has staged %v, want %d", m.Name, all, want)
 	}
 }
 
@@ -182,6 +207,11 @@ func withMachines(t *testing.T, test func(t *testing.T, from, to *machine)) {
 
 func (m *machine) copyFrom(source Node, attempt string) error {
 	return Copy(m.t.Context(), "data", source, m.Node, localvolume.Pass{Attempt: attempt}, func(int64) {})
+}
+
+func (m *machine) install(attempt string) error {
+	_, err := m.Install(m.t.Context(), "data", attempt)
+	return err
 }
 
 func wantError(t *testing.T, err error, text string, dueToTarget bool) {
@@ -202,7 +232,7 @@ func TestInstall_createsTheVolumeWithTheLabelsOfTheSource(t *testing.T) {
 		if entries, _ := os.ReadDir(to.root + "/volumes"); len(entries) > 0 || copied < 1<<20 {
 			t.Errorf("before Install, the engine sees %v, and the progress is %d", entries, copied)
 		}
-		must(t, to.Install(t.Context(), "data", "a"))
+		must(t, to.install("a"))
 		to.wantContent(content)
 		to.wantStaged(0)
 		if to.labels["com.docker.stack.namespace"] != "shop" {
@@ -217,10 +247,10 @@ func TestInstall_takesOnlyTheLatestAttemptAndOnlyOnce(t *testing.T) {
 		must(t, errors.Join(to.copyFrom(from.Node, "a"), to.copyFrom(from.Node, "b")))
 		must(t, to.Discard(t.Context(), "data", "a"))
 		to.wantStaged(1)
-		wantError(t, to.Install(t.Context(), "data", "a"), "the copied data is gone", true)
+		wantError(t, to.install("a"), "the copied data is gone", true)
 		to.wantContent("older")
-		must(t, to.Install(t.Context(), "data", "b"))
-		wantError(t, to.Install(t.Context(), "data", "b"), "the copied data is gone", true)
+		must(t, to.install("b"))
+		wantError(t, to.install("b"), "the copied data is gone", true)
 		to.wantContent("current")
 	})
 }
@@ -231,7 +261,7 @@ func TestInstall_keepsTheVolumeOfARunningContainer(t *testing.T) {
 			to.write("older")
 			must(t, to.copyFrom(from.Node, "a"))
 			to.containers = containers
-			wantError(t, to.Install(t.Context(), "data", "a"), "on node n2: container db runs", true)
+			wantError(t, to.install("a"), "on node n2: container db runs", true)
 			to.wantContent("older")
 		})
 	}
@@ -242,7 +272,7 @@ func TestInstall_worksIfVolumesHaveTheirOwnDisk(t *testing.T) {
 		mountMemory(t, to.root+"/volumes")
 		must(t, to.copyFrom(from.Node, "a"))
 		to.wantStaged(1)
-		must(t, to.Install(t.Context(), "data", "a"))
+		must(t, to.install("a"))
 		to.wantContent("current")
 		to.wantStaged(0)
 	})
@@ -261,7 +291,7 @@ func TestServer_removesStagedData(t *testing.T) {
 				to.wantStaged(1)
 				end(to)
 				to.wantStaged(0)
-				wantError(t, to.Install(t.Context(), "data", "a"), "the copied data is gone", true)
+				wantError(t, to.install("a"), "the copied data is gone", true)
 			})
 		})
 	}
@@ -279,8 +309,12 @@ func TestCopy_saysWhyAndWhereItFails(t *testing.T) {
 		{"n1: container db runs", false, func(from, _ *machine) { from.containers = []string{"db"} }},
 		{"n1: container late runs", false, func(from, _ *machine) { from.containers = []string{"", "late"} }},
 		{"n1: the volume does not exist", false, func(from, _ *machine) { _ = os.RemoveAll(from.dataDir()) }},
-		{"n1: the volume has driver options (o)", false, func(from, _ *machine) {
-			from.options = map[string]string{"o": "size=1g"}
+		{"n1: the volume is a file system that the engine mounts", false, func(from, _ *machine) {
+			from.options = map[string]string{"device": "/dev/sdb1", "type": "ext4"}
+		}},
+		{"n2: other files cannot take the place of those in a volume with driver options (o)", true, func(_, to *machine) {
+			to.write("older")
+			to.options = map[string]string{"o": "size=1g"}
 		}},
 		{"n1: it runs without skep", false, func(from, _ *machine) { from.Dial = serve(from.t, http.NotFoundHandler()) }},
 		{"from node n1: the stream of data is invalid", false, func(from, _ *machine) { answering(from, "{}\nother") }},
@@ -289,11 +323,11 @@ func TestCopy_saysWhyAndWhereItFails(t *testing.T) {
 		{"n2: its skep daemon does not see", true, func(_, to *machine) {
 			must(to.t, os.WriteFile(to.root+"/engine-id", []byte("another"), 0o600))
 		}},
-		{"n2: a file system is mounted", true, func(_, to *machine) {
+		{"n2: another file system is mounted", true, func(_, to *machine) {
 			must(to.t, os.MkdirAll(to.dataDir()+"/disk", 0o755))
 			mountMemory(to.t, to.dataDir()+"/disk")
 		}},
-		{"n2: the volume's directory is a link", true, func(_, to *machine) {
+		{"n2: data contains the engine's own directory", true, func(_, to *machine) {
 			must(to.t, errors.Join(os.Mkdir(to.root+"/volumes/data", 0o755), os.Symlink(to.root, to.dataDir())))
 		}},
 		{`n2: "file": the disk has no room`, true, func(from, to *machine) {
@@ -350,7 +384,7 @@ func TestCopy_replacesTheCopyOfAnEarlierLeaderAtOnce(t *testing.T) {
 		if err := <-earlier; err == nil || time.Since(began) > answerGrace {
 			t.Errorf("the earlier copy has ended after %s with %v", time.Since(began), err)
 		}
-		must(t, to.Install(t.Context(), "data", "b"))
+		must(t, to.install("b"))
 		to.wantContent("current")
 	})
 }
@@ -385,7 +419,7 @@ func TestInstall_dropsTheTokenOfTheFormerContents(t *testing.T) {
 		token := to.root + "/volumes/data/skep-token"
 		must(t, os.WriteFile(token, []byte("a"), 0o600))
 		must(t, to.copyFrom(from.Node, "a"))
-		must(t, to.Install(t.Context(), "data", "a"))
+		must(t, to.install("a"))
 		if _, err := os.Stat(token); err == nil {
 			t.Error("the volume still has its token")
 		}
@@ -414,10 +448,10 @@ func TestCopy_continuesFromLivePasses(t *testing.T) {
 		from.write(content)
 		from.containers = []string{"db"}
 		must(t, pass(localvolume.Pass{Live: true}))
-		wantError(t, to.Install(t.Context(), "data", "a"), "the copied data is gone", true)
+		wantError(t, to.install("a"), "the copied data is gone", true)
 		wantError(t, pass(localvolume.Pass{Continues: true}), "container db runs", false)
 		from.write(content + "more")
-		must(t, errors.Join(pass(localvolume.Pass{Continues: true}), to.Install(t.Context(), "data", "a")))
+		must(t, errors.Join(pass(localvolume.Pass{Continues: true}), to.install("a")))
 		if to.wantContent(content + "more"); sent > 1000 {
 			t.Errorf("the last pass has %d bytes", sent)
 		}

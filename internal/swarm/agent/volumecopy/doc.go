@@ -4,7 +4,8 @@
 // Each node has a [Server], which works on the directories of its engine's volumes, and answers only managers. The
 // leader's [Copy] reads an archive from the source and passes it to the target, without interpreting it. The
 // target extracts it into a staging directory, and later exchanges that with the volume's directory in one system
-// call. Staged data is known only in memory, so a restart discards it. The [Files] of a project are staged too.
+// call. A mount point gets its new entries one by one. A restart discards all staged data but that of an import. The
+// [Files] of a project are staged too.
 //
 // Exports and standbys have the data of one moment. On Btrfs, the writers are frozen for a snapshot. Elsewhere, there are
 // passes while they run, and a last one while they are frozen.
@@ -21,6 +22,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/swarm/agent/freezer"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // Prefix begins the paths of a Server, which continue with NAME/OPERATION. Nodes of earlier releases and stock
@@ -29,20 +31,27 @@ const Prefix = "/skep/volume-data/"
 
 // The operations. Only opInspect and opUsage are a GET. Release 0.2.0 answers opInspect, opRetire, and all from
 // opFiles on with 501. The parameter tokens is a JSON map from the names of volumes to their tokens. The
-// parameter inner is the same for the paths inside of these. With aside=1, the files at a path may be set aside.
+// parameter inner is the same for the paths inside of these. With aside=1, the files at a path may be set aside. With
+// defines=1, the manager gives the receiver's volumes their driver options.
 const (
 	opInspect = "inspect" // ?path= for a directory, with any NAME; returns a localdata.Data
 	opRetire  = "retire"  // ?token=
 	opUsage   = "usage"   // ?limit=BYTES, or ?first=1 to stop at the first file; returns a Usage
 	opExport  = "export"  // ?attempt=&live=&continues=; returns a line with a header, and an archive; a failure is in errorTrailer
 	opStage   = "stage"   // ?attempt=&continues=&expendable=; takes the result of opExport
-	opInstall = "install" // ?attempt=
+	opInstall = "install" // ?attempt=; returns the older copy
 	opDiscard = "discard" // ?attempt=, or all attempts without it
 	opFiles   = "files"   // ?stack=&fill=; takes a tar archive, and returns the paths that were kept
 	opTar     = "tar"     // ?tokens=&anonymous=; returns a tar archive
 	opImport  = "import"  // ?name=&stack=&parts=; takes a tar archive, and returns the older copies, one on each line
 	opImage   = "image"   // takes a task in protobuf
-	opLeases  = "leases"  // calls Config.ReadLeases
+	opLeases  = "leases"  // returns the result of Config.ReadLeases, from release 0.5.0 on
+
+	// Releases before 0.5.0 answer these with 501. For all but the first, NAME is the ID of a standby.
+	opRemoveLeft     = "remove-left"     // ?expendable=; returns whether the volume is gone
+	opUnchanged      = "unchanged"       // ?tokens=&interval=; returns the generation that the data still is, or ""
+	opStandbyConfirm = "standby-confirm" // ?tokens=&base=&time=; fails unless both copies are that generation, and whole
+	opStandbyTime    = "standby-time"    // returns the time of the last round or confirmation
 
 	// These tell a sender what its receiver has. Release 0.3.0 answers them with 501.
 	opSeed         = "seed"          // ?attempt=; takes the source's Usage with its labels
@@ -55,8 +64,9 @@ const (
 	// For these, NAME is the ID of a standby.
 	opRound          = "round"           // ?tokens=&base=&interval=&stopped=; returns a stream, frozenTrailer and noSnapshotTrailer
 	opStandbyBase    = "standby-base"    // ?tokens=; returns the base for opRound
+	opStandbyCheck   = "standby-check"   // ?tokens=; fails if opStandbyInstall would lack room
 	opStandbyStore   = "standby-store"   // ?tokens=&time=; takes the result of opRound, and returns the time of the last damage
-	opStandbyInstall = "standby-install" // ?tokens=&older=&replaces=&installs=; returns the time of the data
+	opStandbyInstall = "standby-install" // ?tokens=&older=&replaces=&installs=&reports=; returns the time of the data, or with reports=1 a localvolume.Installed
 	opStandbyRemove  = "standby-remove"
 
 	// These are for snapshots of stacks. Releases without those answer them with 501.
@@ -64,6 +74,10 @@ const (
 	opImportCommit = "import-commit" // ?attempt=&parts=; returns the same as opImport
 	opStandbyTar   = "standby-tar"   // opTar for the standby with the ID NAME
 	opRepository   = "repository"    // takes the request for Config.CheckRepository
+
+	// Release 0.4.0 answers these with 501.
+	opOlderStage  = "older-stage"  // ?attempt=&stack=&parts=; opImportStage from the older copies that Part.From names
+	opImportCheck = "import-check" // ?attempt=&parts=&used=; fails if opImportCommit would. With used=1, containers may run
 )
 
 // importMark begins the attempts of imports on a node, which tells them from those of moves.
@@ -92,7 +106,7 @@ type Config struct {
 	// PullImage pulls the image of a task that is not assigned to this node.
 	PullImage func(context.Context, *swarmv1.Task) error
 	// ReadLeases is localvolume.Standbys.ReadLeases for this node.
-	ReadLeases func(context.Context) error
+	ReadLeases func(context.Context) (localvolume.LeaseReport, error)
 	// CheckRepository checks that this node reaches a repository of snapshots. The request has credentials.
 	CheckRepository func(ctx context.Context, request []byte) error
 	Logger          *slog.Logger
@@ -114,7 +128,8 @@ type Usage struct {
 	Immovable          string
 	CannotReceive      string
 	UserMapping        string
-	Path               string
+	Path, OlderBase    string
+	IsBusy             bool
 	Labels             map[string]string `json:",omitempty"` // only with the parameter labels=1
 }
 

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"net/http"
 	"net/url"
@@ -60,9 +59,17 @@ type volume struct {
 	name   string
 	exists bool
 	labels map[string]string
-	// The other fields are empty for a volume of the engine. path is name without symbolic links, and nearest is its
-	// longest part that exists. cannotReceive is Usage.CannotReceive.
-	path, nearest, cannotReceive string
+	// cannotReceive is Usage.CannotReceive.
+	cannotReceive string
+	// engineDir is the directory _data of a volume that the engine has, and isBound is set if its driver options make the
+	// engine mount another directory there.
+	engineDir string
+	isBound   bool
+
+	// The other fields are empty for a volume that has its files in the engine's directory. path is where the files are,
+	// without symbolic links, and nearest is its longest part that exists.
+	path, nearest string
+	isMountPoint  bool
 }
 
 func (e localEngine) call(ctx context.Context, method, path string, query url.Values, in, out any) error {
@@ -180,66 +187,77 @@ func spaceOf(dir string) (free, reserve int64, err error) {
 	return int64(fs.Bavail) * int64(fs.Bsize), int64(min(size*reserveShare, maxReserve)), nil
 }
 
-// volume returns a volume, which need not exist, or an immovableError.
-func (e localEngine) volume(ctx context.Context, name string) (*volume, error) {
-	s, err := e.storage(ctx)
+// findVolume is find for a volume of the engine. If its files are elsewhere on the machine, it is that directory in all
+// but its name.
+func (s *Server) findVolume(ctx context.Context, in *storage, name string) (*volume, error) {
+	found, err := s.engine.lookUp(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	found, err := e.lookUp(ctx, name)
-	switch {
-	case err != nil:
-		return nil, err
-	case found == nil:
-		return &volume{storage: s, name: name}, nil
-	case found.Driver != "local":
+	if found == nil {
+		return &volume{storage: in, name: name}, nil
+	}
+	if found.Driver != "local" {
 		return nil, immovableError("the volume has the driver " + found.Driver)
-	case len(found.Options) > 0:
+	}
+	dir := localdata.DirectoryOf(found)
+	if !filepath.IsAbs(dir) {
+		return nil, immovableError("the volume is a file system that the engine mounts; mount that on the machine, and " +
+			"bind the volume to its directory")
+	}
+	if !exists(found.Mountpoint) {
+		return nil, immovableError("its skep daemon does not see the volume's directory " + found.Mountpoint)
+	}
+	v := &volume{storage: in, name: name, exists: true, labels: found.Labels, engineDir: found.Mountpoint}
+	v.isBound = dir != found.Mountpoint
+	if v.isBound || !v.hasUsualPlace() {
+		return v, s.locate(ctx, v, filepath.Clean(dir))
+	}
+	if len(found.Options) > 0 {
 		// Only their names: values may have passwords.
 		names := strings.Join(slices.Sorted(maps.Keys(found.Options)), ", ")
-		return nil, immovableError("the volume has driver options (" + names + "); copy its data by hand")
+		v.cannotReceive = "other files cannot take the place of those in a volume with driver options (" + names + ")"
 	}
-	v := &volume{storage: s, name: name, exists: true, labels: found.Labels}
-	return v, v.checkDirectory(found.Mountpoint)
+	return v, in.checkTree(name, v.dataDir())
 }
 
 func (v *volume) dataDir() string { return cmp.Or(v.path, filepath.Join(v.volumes, v.name, "_data")) }
 
-// checkDirectory returns an error unless the volume is a plain directory at the usual place.
-func (v *volume) checkDirectory(mountpoint string) error {
-	resolved, err := filepath.EvalSymlinks(mountpoint)
-	if errors.Is(err, fs.ErrNotExist) {
-		return immovableError("its skep daemon does not see the volume's directory " + mountpoint)
-	}
-	if err != nil {
-		return err
-	}
-	if resolved != v.dataDir() {
-		return immovableError("the volume's directory is a link to " + resolved + "; copy its data by hand")
-	}
-	for _, point := range v.mountPoints {
-		if isWithin(point, filepath.Dir(resolved)) {
-			return immovableError("a file system is mounted at " + point + "; copy the volume's data by hand")
-		}
-	}
-	return nil
+// hasUsualPlace reports whether neither a link nor a mount leads the engine's directory of a volume elsewhere.
+func (v *volume) hasUsualPlace() bool {
+	resolved, _ := filepath.EvalSymlinks(v.engineDir) // a broken link leads elsewhere
+	return resolved == v.dataDir() && v.mountPointOf(resolved) == v.mountPointOf(v.volumes)
 }
 
-// create creates a volume unless it exists, and returns it.
-func (e localEngine) create(ctx context.Context, v *volume, labels map[string]string) (*volume, error) {
+// create creates a volume of the engine unless it exists, and returns it.
+func (s *Server) create(ctx context.Context, v *volume, labels map[string]string) (*volume, error) {
 	if v.exists {
 		return v, nil
 	}
 	request := map[string]any{"Name": v.name, "Driver": "local", "Labels": labels}
-	if err := e.call(ctx, http.MethodPost, "/volumes/create", nil, request, nil); err != nil {
+	if err := s.engine.call(ctx, http.MethodPost, "/volumes/create", nil, request, nil); err != nil {
 		return nil, engineError(err)
 	}
-	return e.volume(ctx, v.name)
+	return s.find(ctx, v.name)
 }
 
 // checkUnused returns an error if a container that runs or is paused mounts a volume.
 func (e localEngine) checkUnused(ctx context.Context, v *volume) error {
-	return e.checkContainers(ctx, v, true)
+	if err := e.checkContainers(ctx, v, true); err != nil {
+		return err
+	}
+	// The engine would give the next container the directory that it has mounted already, and not a new one.
+	if !v.isBound {
+		return nil
+	}
+	mounts, err := localdata.Mounts()
+	if err != nil {
+		return err
+	}
+	if _, isMounted := mounts[filepath.Join(v.volumes, v.name, "_data")]; isMounted {
+		return errdefs.ErrConflict.WithMessage("the engine still has the volume mounted; if no container runs with it, restart the engine")
+	}
+	return nil
 }
 
 // checkContainers is checkUnused, with or without the containers of tasks. A mount of a part of a directory counts, but
@@ -259,16 +277,22 @@ func (e localEngine) checkContainers(ctx context.Context, v *volume, withTasks b
 	if err := e.call(ctx, http.MethodGet, "/containers/json", query, nil, &running); err != nil {
 		return engineError(err)
 	}
-	isPart := func(m container.MountPoint) bool { return isWithin(m.Source, v.name) || isWithin(m.Source, v.path) }
+	isPart := func(m container.MountPoint) bool {
+		return m.Name == v.name || isWithin(m.Source, v.name) || isWithin(m.Source, v.path)
+	}
 	for _, c := range running {
 		_, isTask := c.Labels[taskfilter.Label]
 		mountsIt := v.path == "" || slices.ContainsFunc(c.Mounts, isPart)
 		if !mountsIt || (isTask && !withTasks) {
 			continue
 		}
-		if state, err := e.stateOf(ctx, c.ID); err != nil || state.Running {
+		state, err := e.stateOf(ctx, c.ID)
+		if err != nil {
+			return err
+		}
+		if state.Running {
 			name := strings.TrimPrefix(strings.Join(c.Names, ", "), "/")
-			return cmp.Or(err, errdefs.ErrConflict.WithMessage("container "+name+" runs with the volume; stop it first"))
+			return errdefs.ErrConflict.WithMessage("container " + name + " runs with the volume; stop it first")
 		}
 	}
 	return nil

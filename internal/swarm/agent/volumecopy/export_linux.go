@@ -21,7 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-// tarExport is an export in the making. A source is read from its snapshot, or else from a staged copy, or in place.
+// tarExport is an export in progress. A source is read from its snapshot, or else from a staged copy, or in place.
 type tarExport struct {
 	*outgoing
 	sizes   map[*source]archive.Size // before the freeze
@@ -36,7 +36,8 @@ func (s *Server) sendTar(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer o.close()
-	ctx, e := r.Context(), &tarExport{outgoing: o, sizes: map[*source]archive.Size{}, inPlace: map[*source]error{}}
+	ctx := r.Context()
+	e := &tarExport{outgoing: o, sizes: map[*source]archive.Size{}, inPlace: map[*source]error{}}
 	var export volumestatus.Export
 	err = retryWithoutSnapshot(func() (err error) {
 		if err := e.plan(ctx); err != nil {
@@ -53,14 +54,16 @@ func (s *Server) sendTar(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (e *tarExport) send(w http.ResponseWriter, r *http.Request, export volumestatus.Export) {
-	ctx, contents := r.Context(), archive.Contents{}
+	ctx := r.Context()
+	var contents archive.Contents
 	var trees []string
 	for _, s := range e.sources {
 		tree := cmp.Or(s.Snapshot, s.Root)
 		if slices.Contains(e.staged, s) {
 			tree = filepath.Join(s.Work, archive.TreeName)
 		}
-		contents.Names, trees = append(contents.Names, s.name), append(trees, tree)
+		contents.Names = append(contents.Names, s.name)
+		trees = append(trees, tree)
 		export.Size += e.sizes[s].Bytes
 	}
 	_ = json.Unmarshal([]byte(r.URL.Query().Get("anonymous")), &contents.Anonymous) // older managers send none
@@ -69,7 +72,10 @@ func (e *tarExport) send(w http.ResponseWriter, r *http.Request, export volumest
 	e.stream(w, clientTimeout, func(out io.Writer) error {
 		err := archive.WriteTar(ctx, out, contents, trees, e.storage.owner(), func() error { return e.checkUnchanged(ctx) })
 		if errors.Is(err, fs.ErrNotExist) {
-			return cmp.Or(e.checkUnchanged(ctx), err)
+			// A file has vanished. If its source has changed, that is the better explanation.
+			if err := e.checkUnchanged(ctx); err != nil {
+				return err
+			}
 		}
 		return err
 	})
@@ -81,10 +87,15 @@ func (e *tarExport) plan(ctx context.Context) error {
 		if slices.Contains(e.staged, s) {
 			continue
 		}
-		flushErr := s.Flush()
-		size, sizeErr := archive.Measure(ctx, s.Root, nil)
+		if err := s.Flush(); err != nil {
+			return err
+		}
+		size, err := archive.Measure(ctx, s.Root, nil)
+		if err != nil {
+			return err
+		}
 		writers, err := e.writers(ctx, []*source{s})
-		if err := cmp.Or(flushErr, sizeErr, err); err != nil {
+		if err != nil {
 			return err
 		}
 		e.sizes[s] = size
@@ -126,8 +137,12 @@ func (e *tarExport) findRoom(s *source) bool {
 // checkUnchanged returns an error if a source that is read in place has changed since before the freeze.
 func (e *tarExport) checkUnchanged(ctx context.Context) error {
 	for s, changed := range e.inPlace {
-		if now, err := archive.Measure(ctx, s.Root, nil); err != nil || now.Versions != e.sizes[s].Versions {
-			return cmp.Or(err, changed)
+		now, err := archive.Measure(ctx, s.Root, nil)
+		if err != nil {
+			return err
+		}
+		if now.Versions != e.sizes[s].Versions {
+			return changed
 		}
 	}
 	return nil
@@ -140,9 +155,12 @@ const standbyPasses = 10
 // has changed that copy during a pass. A further pass reads only the files that rounds have changed, as the home does.
 func (s *Server) sendStandbyTar(w http.ResponseWriter, r *http.Request, id string) error {
 	ctx := r.Context()
-	tokens, tokensErr := tokensOf(r)
+	tokens, err := tokensOf(r)
+	if err != nil {
+		return err
+	}
 	in, err := s.findStorage(ctx)
-	if err := cmp.Or(tokensErr, err); err != nil {
+	if err != nil {
 		return err
 	}
 	current, err := os.Open(filepath.Join(in.root, standbysName, id, "current"))
@@ -190,7 +208,10 @@ func (e *tarExport) passOver(ctx context.Context, copyDir string, m manifest) (d
 		if s.Work == "" {
 			e.sizes[s], _ = archive.Measure(ctx, s.Root, nil) // the pass reports errors
 			data, err := e.stageIn(e.storage.stagingArea("/"))
-			if err := cmp.Or(err, s.workIn(data.dir)); err != nil {
+			if err != nil {
+				return err
+			}
+			if err := s.workIn(data.dir); err != nil {
 				return err
 			}
 			e.staged = append(e.staged, s)
@@ -201,7 +222,9 @@ func (e *tarExport) passOver(ctx context.Context, copyDir string, m manifest) (d
 		if _, err := s.sendTo(ctx, stagePass(ctx)); err != nil {
 			return err
 		}
-		damage = cmp.Or(damage, archive.Check(ctx, filepath.Join(s.Work, archive.TreeName), archive.Digest{Layout: m.Digests[i].Layout}))
+		// Go on after damage: a round may have caused it, and the next pass is shorter if all sources are staged.
+		err := archive.Check(ctx, filepath.Join(s.Work, archive.TreeName), archive.Digest{Layout: m.Digests[i].Layout})
+		damage = cmp.Or(damage, err)
 	}
 	return damage
 }

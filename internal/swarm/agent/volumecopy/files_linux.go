@@ -29,8 +29,11 @@ func (s *Server) receiveFiles(w http.ResponseWriter, r *http.Request, name strin
 	defer end()
 	labels := map[string]string{swarmv1.LabelStack: r.URL.Query().Get("stack")}
 	v, err := s.find(ctx, name)
+	if err == nil && v.path != "" {
+		err = immovableError("the volume has its files in " + v.path + ", which gets no files of a project")
+	}
 	if err == nil && isNew && v.hasOwnMount() { // the staging area is in the volume's directory
-		v, err = s.engine.create(ctx, v, labels)
+		v, err = s.create(ctx, v, labels)
 	}
 	if err != nil {
 		return nil, err
@@ -60,7 +63,7 @@ func (s *Server) receiveFiles(w http.ResponseWriter, r *http.Request, name strin
 
 // fill makes the tree in dir the contents of a volume. Unlike an exchange, a rename fails if the volume has any file.
 func (s *Server) fill(ctx context.Context, v *volume, dir string, labels map[string]string) error {
-	v, err := s.engine.create(ctx, v, labels)
+	v, err := s.create(ctx, v, labels)
 	if err != nil {
 		return err
 	}

@@ -57,20 +57,29 @@ func (o *outgoing) take(ctx context.Context, sent []*source, deliver deliverFunc
 		}
 		ctx, cancel := context.WithTimeoutCause(ctx, o.freezeLimit, o.tooSlow("more than "+o.freezeLimit.String()))
 		defer cancel()
-		if err := o.capture(ctx, captures); err != nil {
-			return cmp.Or(context.Cause(ctx), err)
+		err := o.capture(ctx, captures)
+		if err != nil && ctx.Err() != nil {
+			return context.Cause(ctx)
 		}
-		return nil
+		return err
 	})
-	err = cmp.Or(err, o.checkTokens(ctx))
-	for i := 0; i < len(sent) && err == nil; i++ {
-		if c := captures[sent[i]]; c != nil {
-			err = deliver(sent[i], c.Send)
+	if err != nil {
+		return frozen, err
+	}
+	if err := o.checkTokens(ctx); err != nil {
+		return frozen, err
+	}
+	for _, s := range sent {
+		if c := captures[s]; c != nil {
+			err = deliver(s, c.Send)
 		} else {
-			_, err = sent[i].sendTo(ctx, deliver)
+			_, err = s.sendTo(ctx, deliver)
+		}
+		if err != nil {
+			return frozen, err
 		}
 	}
-	return frozen, err
+	return frozen, nil
 }
 
 // isNearLimit reports whether a freeze would be likely to reach the limit. One pass may well be half slower than another.
@@ -84,41 +93,53 @@ func (o *outgoing) tooSlow(length string) error {
 // rehearse makes live passes if a source has no snapshots, and predicts the length of the freeze. From the second on, a
 // live pass reads the files that have changed during the pass before it, just as the frozen pass will.
 func (o *outgoing) rehearse(ctx context.Context, sources []*source, deliver deliverFunc) (predicted time.Duration, err error) {
-	if len(withoutSnapshots(sources)) == 0 {
+	if o.isStopped || len(withoutSnapshots(sources)) == 0 {
 		return 0, nil
 	}
 	err = localvolume.RepeatLivePass(func() (sent int64, err error) {
-		predicted, err = 0, o.preparePass()
-		for i := 0; i < len(sources) && err == nil; i++ {
-			var cost archive.Cost
-			cost, err = sources[i].sendTo(ctx, deliver)
+		predicted = 0
+		if err := o.preparePass(); err != nil {
+			return 0, err
+		}
+		for _, s := range sources {
+			cost, err := s.sendTo(ctx, deliver)
+			if err != nil {
+				return 0, err
+			}
 			sent += cost.Sent
-			if sources[i].Snapshot == "" {
-				sources[i].reading = cost.Reading
+			if s.Snapshot == "" {
+				s.reading = cost.Reading
 				predicted += cost.Reading
 			}
 		}
 		if o.isNearLimit(predicted) {
 			sent = math.MaxInt64 // asks for another pass, which may have fewer files to read
 		}
-		return sent, err
+		return sent, nil
 	})
 	return predicted, err
 }
 
 // capture is the work during the freeze. It also checks that nothing else has written to the captured sources meanwhile.
 func (o *outgoing) capture(ctx context.Context, captures map[*source]*archive.Capture) error {
-	err := o.takeSnapshots()
+	if err := o.takeSnapshots(); err != nil {
+		return err
+	}
 	for s, c := range captures {
-		if err == nil {
-			err = c.Take(ctx, s.Sender)
+		if err := c.Take(ctx, s.Sender); err != nil {
+			return explainChange(err)
 		}
 	}
 	for _, c := range captures {
-		if err == nil {
-			err = c.Verify(ctx)
+		if err := c.Verify(ctx); err != nil {
+			return explainChange(err)
 		}
 	}
+	return nil
+}
+
+// explainChange replaces archive.ErrChanged by errOtherWriter, which names the likely causes.
+func explainChange(err error) error {
 	if errors.Is(err, archive.ErrChanged) {
 		return errOtherWriter
 	}

@@ -31,6 +31,9 @@ type outgoing struct {
 	tokens  map[string]string // also of the paths inside of the sources
 	// freezeLimit is the time after which a freeze is given up.
 	freezeLimit time.Duration
+	// isStopped is set for the last round before a planned switch, for which users wait. Nothing writes to its sources, so it
+	// needs no live passes. It flushes nothing either, which would wait for the writes of all other programs on the disk.
+	isStopped bool
 	// key begins the keys of its staging directories.
 	key string
 	// snapshots has the staging directories of the latest snapshots, by subvolume.
@@ -60,11 +63,15 @@ func (s *Server) newOutgoing(r *http.Request, freezeLimit time.Duration) (_ *out
 	}
 	names := slices.Sorted(maps.Keys(o.tokens))
 	_ = json.Unmarshal([]byte(r.URL.Query().Get("inner")), &o.tokens) // it adds entries; older managers send none
-	err = o.checkTokens(r.Context())
-	for i := 0; i < len(names) && err == nil; i++ {
-		err = o.add(r.Context(), names[i])
+	if err := o.checkTokens(r.Context()); err != nil {
+		return nil, err
 	}
-	return o, err
+	for _, name := range names {
+		if err := o.add(r.Context(), name); err != nil {
+			return nil, err
+		}
+	}
+	return o, nil
 }
 
 // close gives up the staging directories, except those of keepSnapshots.
@@ -75,13 +82,18 @@ func (o *outgoing) close() {
 }
 
 func (o *outgoing) add(ctx context.Context, name string) error {
-	dir, labels := name, map[string]string(nil)
+	dir := name
+	var labels map[string]string
 	if !localvolume.IsDirectory(name) {
 		found, err := o.engine.lookUp(ctx, name)
-		if found == nil || localdata.DirectoryOf(found) == "" {
-			return cmp.Or[error](err, immovableError(name+" is a disk that the engine mounts; copy its data by hand"))
+		if err != nil {
+			return err
 		}
-		dir, labels = localdata.DirectoryOf(found), found.Labels
+		if found == nil || localdata.DirectoryOf(found) == "" {
+			return immovableError(name + " is a disk that the engine mounts; copy its data by hand")
+		}
+		dir = localdata.DirectoryOf(found)
+		labels = found.Labels
 	}
 	root, err := filepath.EvalSymlinks(dir)
 	if err != nil {
@@ -130,7 +142,8 @@ func (o *outgoing) stageIn(area string) (*stagedData, error) {
 // stageNear makes a staging directory on the file system of a tree, but outside of that tree. On a disk that the engine
 // does not use, it is at the top.
 func (o *outgoing) stageNear(root string) (*stagedData, error) {
-	top, area := o.storage.mountPointOf(root), o.storage.stagingArea("/")
+	top := o.storage.mountPointOf(root)
+	area := o.storage.stagingArea("/")
 	if below, ok := strings.CutPrefix(root, o.storage.volumes+"/"); ok {
 		volume, _, _ := strings.Cut(below, "/")
 		area = o.storage.stagingArea(volume)

@@ -3,44 +3,93 @@ package volumecopy
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/archive"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/btrfs"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
-// findPath is find for a directory or a file.
-func (s *Server) findPath(ctx context.Context, name string) (*volume, error) {
-	in, err := s.findStorage(ctx)
+// locate completes a volume that has its files at a path of the machine.
+func (s *Server) locate(ctx context.Context, v *volume, path string) error {
+	data, err := s.examine(ctx, path) // first, because it gives up on a file system that hangs
 	if err != nil {
-		return nil, err
+		return immovableError(err.Error())
 	}
-	data, err := s.machine.Directory(ctx, name) // first, because it gives up on a file system that hangs
-	if err != nil {
-		return nil, immovableError(err.Error())
-	}
-	v, existing := &volume{storage: in, name: name, exists: data.Exists}, name
+	v.exists = data.Exists
+	existing := path
 	for !exists(existing) {
 		existing = filepath.Dir(existing)
 	}
-	if v.nearest, err = filepath.EvalSymlinks(existing); err != nil {
-		return nil, immovableError(existing + " is a broken link; mount its disk, or remove the link")
+	v.nearest, err = filepath.EvalSymlinks(existing)
+	if err != nil {
+		return immovableError(existing + " is a broken link; mount its disk, or remove the link")
 	}
-	v.path = filepath.Join(v.nearest, strings.TrimPrefix(name, existing))
+	v.path = filepath.Join(v.nearest, strings.TrimPrefix(path, existing))
+	v.isMountPoint = slices.Contains(v.mountPoints, v.path)
+	isFile := data.Token == localvolume.FileToken
+	table, _ := os.ReadFile("/etc/fstab") // a machine may have none
+	missing := missingMount(string(table), v.mountPoints, v.path)
 	switch around, _ := localdata.Examine(v.nearest); {
-	case !around.KeepsData && data.Token != localvolume.FileToken:
+	case missing != "" && (!data.Exists || data.Empty):
+		v.cannotReceive = "the disk that /etc/fstab has for " + missing + " is not mounted"
+	case !around.KeepsData && !isFile:
 		v.cannotReceive = existing + " is no directory on a local file system"
-	case slices.Contains(in.mountPoints, v.path):
-		v.cannotReceive = name + " is a mount point, which cannot be filled in one step; mount its disk " +
-			"elsewhere, and make the path a link to an empty directory on it"
+	case localvolume.IsOfSystem(path):
+		v.cannotReceive = path + " belongs to the system"
+	case v.isMountPoint && isFile:
+		v.cannotReceive = path + " is a mounted file; use the directory that has it"
+	case isReadOnly(v.nearest):
+		v.cannotReceive = existing + " is on a file system that is mounted read-only"
 	}
-	return v, in.checkTree(name, v.path)
+	return v.checkTree(v.name, v.path)
+}
+
+// examine describes a path. If a crash has left it with a part of its new data, it first gets the rest.
+func (s *Server) examine(ctx context.Context, path string) (localdata.Data, error) {
+	data, err := s.machine.Directory(ctx, path)
+	if !errors.Is(err, localdata.ErrHalfReplaced) || !s.CanCopy() {
+		return data, err
+	}
+	s.movingEntries.Lock()
+	defer s.movingEntries.Unlock()
+	if err := finishEntries(path); err != nil {
+		return data, fmt.Errorf("cannot finish the replacement of the files in %s: %w", path, err)
+	}
+	return s.machine.Directory(ctx, path)
+}
+
+func isReadOnly(path string) bool {
+	var fs unix.Statfs_t
+	return unix.Statfs(path, &fs) == nil && fs.Flags&unix.ST_RDONLY != 0
+}
+
+// olderBase returns Usage.OlderBase. Staged data is in the same directory.
+func (v *volume) olderBase() string {
+	if v.isMountPoint {
+		return filepath.Join(v.path, localvolume.CopiesName, "data")
+	}
+	return v.path
+}
+
+// measure is archive.Measure for the volume's files. The root of a mount point has no say in the time of the last change,
+// because staging changes it.
+func (v *volume) measure(ctx context.Context, enough func(archive.Size) bool) (archive.Size, error) {
+	size, err := archive.Measure(ctx, v.dataDir(), enough)
+	if v.isMountPoint {
+		size.LastChange = size.LastEntryChange
+	}
+	return size, err
 }
 
 func exists(path string) bool {
@@ -65,7 +114,13 @@ func (s *storage) checkTree(name, root string) error {
 // necessary. Through the link, a later process finds what this one has left.
 func stageElsewhere(parent, dir string) error {
 	target := filepath.Join(parent, "."+stagingName+"-"+filepath.Base(dir))
-	if err := cmp.Or(os.Remove(dir), os.Symlink(target, dir), syncDirs(filepath.Dir(dir))); err != nil {
+	if err := os.Remove(dir); err != nil {
+		return err
+	}
+	if err := os.Symlink(target, dir); err != nil {
+		return err
+	}
+	if err := syncDirs(filepath.Dir(dir)); err != nil {
 		return err
 	}
 	return os.MkdirAll(target, 0o700)
@@ -80,47 +135,90 @@ func removeStaged(dir string) error {
 	if err := os.RemoveAll(target); err != nil {
 		return err
 	}
+	if parent := filepath.Dir(target); filepath.Base(parent) == localvolume.CopiesName {
+		_ = unix.Rmdir(parent) // it stays while it has other copies
+	}
 	return os.RemoveAll(dir)
 }
 
-// replacePath renames the data in a staging directory to the volume's path. It returns the path that has the former
-// files then, or "".
-func (v *volume) replacePath(ctx context.Context, dir string, fate localvolume.Former) (older string, err error) {
-	tree := filepath.Join(dir, archive.TreeName)
+// olderPath returns the path that keeps the volume's present files when it gets others, or "" if they are not kept.
+func (v *volume) olderPath(ctx context.Context, fate localvolume.Former) (string, error) {
+	if !exists(v.path) {
+		return "", nil
+	}
 	former, err := localdata.Examine(v.path)
-	if err := cmp.Or(err, v.checkKind(former, tree)); err != nil {
+	if err != nil {
 		return "", err
 	}
-	if former.Empty {
-		_ = os.Remove(v.path) // it may be missing, and what stays is set aside
+	size, err := v.measure(ctx, nil)
+	if err != nil {
+		return "", err
 	}
-	if exists(v.path) {
-		if older, err = v.setAside(ctx, dir, fate); err != nil {
-			return "", err
-		}
+	// A mount point keeps its lost+found and its older copies. Any other directory would take them along.
+	hasOwnEntries := exists(filepath.Join(v.path, localvolume.CopiesName)) || former.Empty && size.Files > 1
+	isExpendable := former.Empty || fate.Expendable != 0 && size.LastChange == fate.Expendable
+	if isExpendable && (v.isMountPoint || !hasOwnEntries) {
+		return "", nil
 	}
-	// The parents are on disk, because staging has synced the file system.
-	return older, cmp.Or(os.Rename(archive.Unwrap(tree), v.path), syncDirs(filepath.Dir(v.path)))
+	at := cmp.Or(fate.Since, time.Unix(0, size.LastChange))
+	for exists(localvolume.OlderPath(v.olderBase(), at)) {
+		at = at.Add(time.Second)
+	}
+	return localvolume.OlderPath(v.olderBase(), at), nil
 }
 
+// putPath gives the volume's path the data in a staging directory. older is the result of olderPath.
+func (s *Server) putPath(v *volume, dir, older string) error {
+	tree := filepath.Join(dir, archive.TreeName)
+	former, err := localdata.Examine(v.path)
+	if err != nil {
+		return err
+	}
+	if err := v.checkKind(former, tree); err != nil {
+		return err
+	}
+	if v.isMountPoint {
+		s.movingEntries.Lock()
+		defer s.movingEntries.Unlock()
+		return replaceEntries(v.path, tree, older)
+	}
+	if exists(v.path) {
+		// Files that are not kept go into the staging directory, and are deleted with it.
+		if err := os.Rename(v.path, cmp.Or(older, filepath.Join(dir, randomid.New()))); err != nil {
+			return err
+		}
+	}
+	if err := os.Rename(archive.Unwrap(tree), v.path); err != nil {
+		return err
+	}
+	// The parents are on disk, because staging has synced the file system.
+	return syncDirs(filepath.Dir(v.path))
+}
+
+// checkKind returns an error if a file would take the place of a directory, or the other way round. Only an empty one
+// that nothing holds in its place can change its kind.
 func (v *volume) checkKind(former localdata.Data, tree string) error {
-	if isFile := former.Token == localvolume.FileToken; !former.Empty && isFile != (archive.Unwrap(tree) != tree) {
-		return immovableError("a file and a directory cannot replace each other; move " + v.name + " away first")
+	isFile := former.Token == localvolume.FileToken
+	getsFile := archive.Unwrap(tree) != tree
+	mayChange := former.Empty && !v.isMountPoint && v.engineDir == ""
+	if isFile != getsFile && !mayChange {
+		return immovableError("a file and a directory cannot replace each other; move " + v.path + " away first")
 	}
 	return nil
 }
 
-// setAside frees the volume's path. Only expendable files go into the staging directory, and are deleted with it.
-func (v *volume) setAside(ctx context.Context, dir string, fate localvolume.Former) (older string, err error) {
-	size, err := archive.Measure(ctx, v.path, nil)
-	if err != nil {
-		return "", err
+// missingMount returns a mount point around a path that a table in the format of /etc/fstab has, and that is not among the
+// mounted ones, or "". Files for that path would go to the disk below, and the next mount would hide them.
+func missingMount(table string, mounted []string, path string) string {
+	for line := range strings.Lines(table) {
+		fields := strings.Fields(line)
+		if len(fields) < 4 || strings.HasPrefix(fields[0], "#") || slices.Contains(strings.Split(fields[3], ","), "noauto") {
+			continue
+		}
+		point := filepath.Clean(strings.ReplaceAll(fields[1], `\040`, " "))
+		if point != "/" && isWithin(path, point) && !slices.Contains(mounted, point) {
+			return point
+		}
 	}
-	if fate.Expendable != 0 && size.LastChange == fate.Expendable {
-		return "", os.Rename(v.path, filepath.Join(dir, "former"))
-	}
-	for at := cmp.Or(fate.Since, time.Unix(0, size.LastChange)); older == "" || exists(older); at = at.Add(time.Second) {
-		older = localvolume.OlderPath(v.path, at)
-	}
-	return older, os.Rename(v.path, older)
+	return ""
 }

@@ -24,6 +24,14 @@ func wantNote(t *testing.T, dir, want string) {
 	}
 }
 
+func replacePath(t *testing.T, v *volume, staged string, fate localvolume.Former) (older string, err error) {
+	older, err = v.olderPath(t.Context(), fate)
+	if err != nil {
+		return "", err
+	}
+	return older, new(Server).putPath(v, staged, older)
+}
+
 func TestReplacePath_deletesOnlyAnUnchangedCopy(t *testing.T) {
 	for name, c := range map[string]struct {
 		expendable func(lastChange int64) int64
@@ -33,14 +41,15 @@ func TestReplacePath_deletesOnlyAnUnchangedCopy(t *testing.T) {
 		"changed":   {func(n int64) int64 { return n - 1 }, 2},
 		"foreign":   {func(int64) int64 { return 0 }, 2},
 	} {
-		project, staged := t.TempDir(), t.TempDir()
-		v := &volume{path: project + "/db"}
+		project := t.TempDir()
+		staged := t.TempDir()
+		v := &volume{storage: &storage{}, path: project + "/db"}
 		writeNote(t, v.path, "former")
 		must(t, stageElsewhere(filepath.Dir(v.path), staged))
 		writeNote(t, filepath.Join(staged, archive.TreeName), "current")
 		size, err := archive.Measure(t.Context(), v.path, nil)
 		must(t, err)
-		older, err := v.replacePath(t.Context(), staged, localvolume.Former{Expendable: c.expendable(size.LastChange)})
+		older, err := replacePath(t, v, staged, localvolume.Former{Expendable: c.expendable(size.LastChange)})
 		must(t, errors.Join(err, removeStaged(staged)))
 		wantNote(t, v.path, "current")
 		if entries, _ := os.ReadDir(project); len(entries) != c.entries {
@@ -53,7 +62,9 @@ func TestReplacePath_deletesOnlyAnUnchangedCopy(t *testing.T) {
 }
 
 func TestReplacePath_installsASingleFileThatWasReplacedBetweenPasses(t *testing.T) {
-	source, target, staged := t.TempDir(), t.TempDir(), t.TempDir()
+	source := t.TempDir()
+	target := t.TempDir()
+	staged := t.TempDir()
 	mountMemory(t, source)
 	writeNote(t, source, "first")
 	sender := archive.Sender{Root: source + "/note", Work: t.TempDir()}
@@ -64,9 +75,9 @@ func TestReplacePath_installsASingleFileThatWasReplacedBetweenPasses(t *testing.
 	writeNote(t, source+"/editor", "second")
 	must(t, errors.Join(os.Rename(source+"/editor/note", sender.Root), os.Chown(sender.Root, 70, 71), os.Chmod(sender.Root, 0o640)))
 	must(t, archive.Pipe(t.Context(), staged, 0, func(w io.Writer) error { return sender.SendLast(t.Context(), w, t.Context().Err) }))
-	_, err := (&volume{path: source}).replacePath(t.Context(), staged, localvolume.Former{})
+	_, err := replacePath(t, &volume{storage: &storage{}, path: source}, staged, localvolume.Former{})
 	wantError(t, err, "cannot replace each other", false)
-	_, err = (&volume{path: target + "/note"}).replacePath(t.Context(), staged, localvolume.Former{})
+	_, err = replacePath(t, &volume{storage: &storage{}, path: target + "/note"}, staged, localvolume.Former{})
 	var st syscall.Stat_t
 	must(t, errors.Join(err, syscall.Stat(target+"/note", &st)))
 	wantNote(t, target, "second")
@@ -76,7 +87,8 @@ func TestReplacePath_installsASingleFileThatWasReplacedBetweenPasses(t *testing.
 }
 
 func TestLocate_findsAnInnerPathWithoutFollowingLinks(t *testing.T) {
-	b, m := standby{current: t.TempDir()}, manifest{Volumes: []string{"/app"}}
+	b := standby{current: t.TempDir()}
+	m := manifest{Volumes: []string{"/app"}}
 	writeNote(t, treeOf(b.current, 0)+"/db", "rows")
 	must(t, os.Symlink(t.TempDir(), treeOf(b.current, 0)+"/link"))
 	for name, want := range map[string]string{"/app": "0/tree", "/app/db": "0/tree/db", "/app/link": "", "/apple": ""} {

@@ -132,13 +132,13 @@ func (s *Server) stageFor(ctx context.Context, v *volume, attempt string, labels
 		return nil, immovableError(v.cannotReceive)
 	}
 	if v.path == "" && v.hasOwnMount() { // the staging area is in the volume's directory
-		if _, err := s.engine.create(ctx, v, labels); err != nil {
+		if _, err := s.create(ctx, v, labels); err != nil {
 			return nil, err
 		}
 	}
-	data, err := s.staging.create(v.stagingArea(v.name), v.name, attempt)
+	data, err := s.staging.create(v.stagingArea(cmp.Or(v.path, v.name)), v.name, attempt)
 	if err == nil && v.path != "" {
-		err = stageElsewhere(filepath.Dir(v.path), data.dir)
+		err = stageElsewhere(filepath.Dir(v.olderBase()), data.dir)
 	}
 	_, reserve, spaceErr := v.space()
 	data.labels, data.reserve = labels, reserve
@@ -169,38 +169,45 @@ func readHeader(stream *bufio.Reader, head any) error {
 	return nil
 }
 
-// install makes staged data the contents of a volume.
-func (s *Server) install(ctx context.Context, name, attempt string) error {
+// install makes the staged data of a move the contents of a volume. It returns the path that keeps the former files, or
+// "". A volume in the engine's directory keeps none.
+func (s *Server) install(ctx context.Context, name, attempt string) (older string, err error) {
 	end, err := s.staging.begin(ctx, name, operation{attempt: attempt}, func(string) bool { return false })
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer end()
 	data := s.staging.get(name)
 	if data == nil || !data.complete || data.attempt != attempt {
-		return errGone
+		return "", errGone
 	}
 	v, err := s.findUnused(ctx, name)
 	if err != nil {
-		return err
+		return "", err
 	}
 	// From here on, the directory may have the volume's former contents, which must never be installed.
 	defer s.staging.garbage.Notify()
 	defer s.staging.drop(name)
-	if v.path != "" {
-		_, err := v.replacePath(ctx, data.dir, localvolume.Former{Expendable: data.expendable})
-		return err
-	}
-	v, err = s.engine.create(ctx, v, data.labels)
-	if err != nil {
-		return err
+	if v.path == "" {
+		v, err = s.create(ctx, v, data.labels)
+		if err != nil {
+			return "", err
+		}
 	}
 	// First, so that a crash never leaves the token with other data.
-	if err := localdata.DropToken(v.dataDir()); err != nil {
-		return err
+	if v.engineDir != "" {
+		if err := localdata.DropToken(v.engineDir); err != nil {
+			return "", err
+		}
 	}
-	tree := filepath.Join(data.dir, archive.TreeName)
-	return s.swap(ctx, v, tree)
+	if v.path == "" {
+		return "", s.swap(ctx, v, filepath.Join(data.dir, archive.TreeName))
+	}
+	older, err = v.olderPath(ctx, localvolume.Former{Expendable: data.expendable})
+	if err != nil {
+		return "", err
+	}
+	return older, s.putPath(v, data.dir, older)
 }
 
 // swap exchanges the contents of a volume with a tree, and returns when that is on disk.

@@ -28,6 +28,7 @@ func Copy(ctx context.Context, volume string, from, to Node, pass localvolume.Pa
 		pass.Continues = seedMove(ctx, volume, from, to, pass.Attempt) == nil // or else all data is sent
 	}
 	query := attemptQuery(pass.Attempt)
+	query.Set("defines", "1")
 	query.Set("live", strconv.FormatBool(pass.Live))
 	query.Set("continues", strconv.FormatBool(pass.Continues))
 	query.Set("expendable", strconv.FormatInt(pass.Expendable, 10))

@@ -91,7 +91,7 @@ func TestRound_sendsNothingThatTheOtherNodeHas(t *testing.T) {
 
 			var sent int64
 			must(t, Copy(t.Context(), "data", p.home.Node, p.to.Node, localvolume.Pass{Attempt: "a"}, func(n int64) { sent = n }))
-			must(t, p.to.Install(t.Context(), "data", "a"))
+			must(t, p.to.install("a"))
 			if p.to.wantContent(string(p.table)); sent > 1000 {
 				t.Errorf("a move to the standby's node has sent %d bytes", sent)
 			}
@@ -162,7 +162,7 @@ func TestInstallStandby_takesOnlyACopyWithAllFiles(t *testing.T) {
 			for which := range strings.FieldsSeq(copies) {
 				must(t, os.Truncate(p.copyOfTable(which), 1))
 			}
-			_, err := p.to.InstallStandby(t.Context(), testStandby(), false)
+			_, err := p.to.InstallStandby(t.Context(), testStandby(), localvolume.Installation{})
 			if copies == "current spare" {
 				wantError(t, err, "missing or damaged", false)
 				p.table = nil
@@ -172,15 +172,62 @@ func TestInstallStandby_takesOnlyACopyWithAllFiles(t *testing.T) {
 	}
 }
 
+// damagedOnFullDisk returns a standby whose current copy is damaged, and whose spare is intact.
+func damagedOnFullDisk(t *testing.T, current, spare manifest) standby {
+	t.Helper()
+	dir := t.TempDir()
+	mountMemory(t, dir)
+	b := standby{dir: dir, current: dir + "/current", spare: dir + "/spare", names: current.Volumes}
+	writeNote(t, treeOf(b.current, 0), "not in the digest")
+	must(t, os.MkdirAll(treeOf(b.spare, 0), 0o700))
+	must(t, writeManifest(b.current, current))
+	must(t, writeManifest(b.spare, spare))
+	if os.WriteFile(dir+"/filler", make([]byte, 9<<20), 0o600) == nil {
+		t.Fatal("the disk is not full")
+	}
+	return b
+}
+
+// manifestOfEmptyTree returns the manifest of a round that has copied one empty volume.
+func manifestOfEmptyTree() manifest {
+	return manifest{
+		Version: 1, Generation: "round", Time: time.Now(), Volumes: []string{"data"},
+		Labels: []map[string]string{{"owner": "shop"}}, Digests: []archive.Digest{{}},
+	}
+}
+
+func TestInstallStandby_keepsTheManifestIfItCannotBeWrittenToASeed(t *testing.T) {
+	current := manifestOfEmptyTree()
+	seed := manifest{Version: 1, Generation: current.Generation + seedMark + "1", Volumes: current.Volumes, Labels: []map[string]string{nil}}
+	b := damagedOnFullDisk(t, current, seed)
+
+	if _, err := b.install(t.Context(), false, false, nil, nil); !errors.Is(err, unix.ENOSPC) {
+		t.Errorf("got %v, want the error of a full disk", err)
+	}
+	if got := readManifest(b.current); got.Generation != current.Generation {
+		t.Errorf("the current copy has lost its time, labels and digests: %+v", got)
+	}
+}
+
+func TestPromoteSpare_needsNoRoomIfTheSpareIsOfTheSameRound(t *testing.T) {
+	m := manifestOfEmptyTree()
+	b := damagedOnFullDisk(t, m, m)
+
+	must(t, b.promoteSpare(m))
+	must(t, checkLayout(t.Context(), b.current, m, m.Volumes))
+}
+
 func TestInstallStandby_refusesTheDelayedRequestOfAFormerLeader(t *testing.T) {
 	withPair(t, "ext4", func(t *testing.T, p *pair) {
 		p.wantRound(101)
-		former, present := testStandby(), testStandby()
-		former.Installs, present.Installs = 1, 2
-		_, err := p.to.InstallStandby(t.Context(), present, false)
+		former := testStandby()
+		present := testStandby()
+		former.Installs = 1
+		present.Installs = 2
+		_, err := p.to.InstallStandby(t.Context(), present, localvolume.Installation{})
 		must(t, err)
 		p.to.write("after the failover")
-		_, err = p.to.InstallStandby(t.Context(), former, false)
+		_, err = p.to.InstallStandby(t.Context(), former, localvolume.Installation{})
 		wantError(t, err, "a later leader", false)
 		p.to.wantContent("after the failover")
 	})
@@ -258,7 +305,7 @@ func TestCopy_leavesAFullDiskWithAStaleListOfContainers(t *testing.T) {
 		for _, pass := range []localvolume.Pass{{Attempt: "a", Live: true}, {Attempt: "a", Continues: true}} {
 			must(t, Copy(t.Context(), "data", from.Node, to.Node, pass, func(int64) {}))
 		}
-		must(t, to.Install(t.Context(), "data", "a"))
+		must(t, to.install("a"))
 		to.wantContent("current")
 	})
 }
@@ -285,7 +332,8 @@ func TestTake_beginsNoFreezeNearItsLimit(t *testing.T) {
 func TestCopy_leavesAFullBtrfsAfterWritesHaveFailed(t *testing.T) {
 	disk := labtest.Disk(t, "btrfs", t.TempDir())
 	synctest.Test(t, func(t *testing.T) {
-		from, to := machineIn(t, "n1", disk), newMachine(t, "n2")
+		from := machineIn(t, "n1", disk)
+		to := newMachine(t, "n2")
 		from.write("current")
 		must(t, unix.Setxattr(from.dataDir(), "btrfs.compression", []byte("zlib"), 0)) // the target has no such attribute
 		const fill = `sync -f .; for size in 64M 1M 4K; do while fallocate -l $size "$(mktemp -p "$0")"; do :; done; done
@@ -296,7 +344,7 @@ func TestCopy_leavesAFullBtrfsAfterWritesHaveFailed(t *testing.T) {
 		for _, pass := range []localvolume.Pass{{Attempt: "a", Live: true}, {Attempt: "a", Continues: true}} {
 			must(t, Copy(t.Context(), "data", from.Node, to.Node, pass, func(int64) {}))
 		}
-		must(t, to.Install(t.Context(), "data", "a"))
+		must(t, to.install("a"))
 		want, err := os.ReadFile(from.dataDir() + "/file")
 		must(t, err)
 		to.wantContent(string(want))

@@ -72,20 +72,28 @@ func (s *Server) seed(r *http.Request, name, attempt string) (err error) {
 
 // seed makes the spare the base for a round from a home that has no index of it, and returns its new generation.
 func (b standby) seed(ctx context.Context) (generation string, err error) {
-	current, isComplete := readManifest(b.current), b.base() != ""
+	current := readManifest(b.current)
+	isComplete := b.base() != ""
 	result := manifest{
 		Version: 1, Generation: current.Generation + seedMark + randomid.New(),
 		Volumes: b.names, Labels: make([]map[string]string, len(b.names)),
 	}
-	if !isComplete {
+	switch {
+	case isComplete:
+	case current.Generation == "":
 		err = b.invalidateSpare()
-	}
-	if !isComplete && current.Generation != "" {
+	default:
 		err = b.removeSpare()
 	}
-	for i := 0; i < len(b.names) && err == nil; i++ {
+	if err != nil {
+		return "", err
+	}
+	for i := range b.names {
 		dir := numbered(b.spare, i)
-		reserve, dirErr := makeDir(dir)
+		reserve, err := makeDir(dir)
+		if err != nil {
+			return "", err
+		}
 		switch own := slices.Index(current.Volumes, b.names[i]); {
 		case isComplete || exists(treeOf(b.spare, i)):
 		case own >= 0:
@@ -93,10 +101,9 @@ func (b standby) seed(ctx context.Context) (generation string, err error) {
 		default:
 			b.cloneSeed(ctx, b.storage, b.names[i], dir, reserve)
 		}
-		err = cmp.Or(dirErr, archive.Describe(ctx, dir, reserve))
-	}
-	if err != nil {
-		return "", err
+		if err := archive.Describe(ctx, dir, reserve); err != nil {
+			return "", err
+		}
 	}
 	return result.Generation, writeManifest(b.spare, result)
 }
@@ -143,12 +150,16 @@ func indexKey(name, attempt string) string { return "index/" + name + "/" + atte
 
 // knowsBase responds whether a round can continue from the generation that a standby has.
 func (s *Server) knowsBase(w http.ResponseWriter, r *http.Request, id string) error {
-	tokens, tokensErr := tokensOf(r)
-	in, err := s.findStorage(r.Context())
-	if err := cmp.Or(tokensErr, err); err != nil {
+	tokens, err := tokensOf(r)
+	if err != nil {
 		return err
 	}
-	key, area := indexKey(id, ""), s.workArea(in)
+	in, err := s.findStorage(r.Context())
+	if err != nil {
+		return err
+	}
+	key := indexKey(id, "")
+	area := s.workArea(in)
 	if filepath.Dir(s.staging.renew(area, key)) != area { // the disk has filled up, or has room again
 		s.staging.dropAll(key)
 	}

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,11 +36,18 @@ func (s *Server) sendRound(w http.ResponseWriter, r *http.Request, id string) er
 		return err
 	}
 	defer o.close()
-	for _, name := range r.URL.Query()["stopped"] {
+	for _, source := range o.sources {
+		if err := s.checkOptions(r, source.name); err != nil {
+			return err
+		}
+	}
+	stopped := r.URL.Query()["stopped"]
+	for _, name := range stopped {
 		if _, err := s.findUnused(ctx, name); err != nil {
 			return err
 		}
 	}
+	o.isStopped = !slices.ContainsFunc(o.sources, func(s *source) bool { return !slices.Contains(stopped, s.name) })
 	head, err := o.beginRound(ctx, s.staging.renew(s.workArea(o.storage), key), r.URL.Query().Get("base"))
 	if err != nil {
 		return err
@@ -52,13 +60,20 @@ func (s *Server) sendRound(w http.ResponseWriter, r *http.Request, id string) er
 		}
 		w.Header().Set(frozenTrailer, frozen.String())
 		w.Header().Set(noSnapshotTrailer, o.whyNoSnapshot())
-		// A snapshot holds on to deleted data, so it stays only until the next round is overdue. That round waits for the
-		// standby's share of this one, and for the rest after both.
-		interval, _ := time.ParseDuration(r.URL.Query().Get("interval")) // older managers send none
-		o.keepSnapshots(key, 2*interval+10*time.Since(began)+time.Minute)
+		o.keepSnapshots(key, snapshotLifetime(r, began))
+		s.staging.noteRound(key, o.roundAtRest(head.Generation))
 		return nil
 	})
 	return nil
+}
+
+// snapshotLifetime returns how long the snapshot of a round is kept. r and began are the request and the start of that round.
+//
+// A snapshot holds on to deleted data, so it stays only until the next round is overdue. That round waits for the
+// standby's share of this one, and for the rest after both.
+func snapshotLifetime(r *http.Request, began time.Time) time.Duration {
+	interval, _ := time.ParseDuration(r.URL.Query().Get("interval")) // older managers send none
+	return 2*interval + 10*time.Since(began) + time.Minute
 }
 
 // beginRound gives the sources the indexes of the generation base, if the directory indexes has them. It removes those
@@ -80,24 +95,31 @@ func (o *outgoing) beginRound(ctx context.Context, indexes, base string) (head r
 	generations, _ := os.ReadDir(indexes) // there may be none
 	for _, g := range generations {
 		if g.Name() != head.Base {
-			err = cmp.Or(err, os.RemoveAll(filepath.Join(indexes, g.Name())))
+			// Free the space of the other generations even if one cannot be removed.
+			removeErr := os.RemoveAll(filepath.Join(indexes, g.Name()))
+			err = cmp.Or(err, removeErr)
 		}
 	}
+	if err != nil {
+		return head, err
+	}
 	for i, s := range o.sources {
-		if found, _ := o.engine.lookUp(ctx, s.name); found != nil && len(found.Options) > 0 {
-			return head, immovableError(s.name + " has driver options; mount its directory itself to get a standby")
+		head.Labels = append(head.Labels, s.labels)
+		s.Digest.Sample = sample
+		if err := s.workIn(numbered(filepath.Join(indexes, head.Generation), i)); err != nil {
+			return head, err
 		}
-		head.Labels, s.Digest.Sample = append(head.Labels, s.labels), sample
-		err = cmp.Or(err, s.workIn(numbered(filepath.Join(indexes, head.Generation), i)))
-		if err == nil && head.Base != "" {
-			err = s.ContinueFrom(numbered(filepath.Join(indexes, base), i))
+		if head.Base != "" {
+			if err := s.ContinueFrom(numbered(filepath.Join(indexes, base), i)); err != nil {
+				return head, err
+			}
 		}
 		if head.Base == "" || strings.Contains(base, seedMark) {
 			size, _ := archive.Measure(ctx, s.Root, nil) // a pass reports errors
 			head.Size += size.Bytes
 		}
 	}
-	return head, err
+	return head, nil
 }
 
 func (o *outgoing) writeRound(ctx context.Context, out io.Writer, head roundHeader) (frozen time.Duration, err error) {
@@ -140,6 +162,9 @@ func (s *Server) export(w http.ResponseWriter, r *http.Request, name string) err
 	if !v.exists {
 		return errdefs.ErrConflict.WithMessage("the volume does not exist")
 	}
+	if err := s.checkOptions(r, name); err != nil {
+		return err
+	}
 	key, continues := indexKey(name, r.URL.Query().Get("attempt")), dockerapi.Bool(r, "continues")
 	if !continues {
 		s.staging.dropAll(key) // the target may have given up its seed
@@ -174,6 +199,22 @@ func (s *Server) export(w http.ResponseWriter, r *http.Request, name string) err
 		}
 		return err
 	})
+	return nil
+}
+
+// checkOptions keeps a volume with driver options from a manager that would copy it into a volume without them. Its tasks
+// would not start there.
+func (s *Server) checkOptions(r *http.Request, name string) error {
+	if dockerapi.Bool(r, "defines") {
+		return nil
+	}
+	found, err := s.engine.lookUp(r.Context(), name)
+	if err != nil {
+		return err
+	}
+	if found != nil && len(found.Options) > 0 {
+		return immovableError(name + " has driver options; upgrade skep on all managers")
+	}
 	return nil
 }
 

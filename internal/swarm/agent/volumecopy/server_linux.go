@@ -44,11 +44,15 @@ type Server struct {
 	staging         *staging
 	freezer         *freezer.Freezer
 	pullImage       func(context.Context, *swarmv1.Task) error
-	readLeases      func(context.Context) error
+	readLeases      func(context.Context) (localvolume.LeaseReport, error)
 	checkRepository func(context.Context, []byte) error
 	log             *slog.Logger
 	// installs has the highest localvolume.Standby.Installs of each standby, by ID. No request outlasts this process.
 	installs sync.Map
+	// probeDirs has a probeDir for each volume that ProbeDisk was called for.
+	probeDirs sync.Map
+	// movingEntries is held while the entries of a mount point are replaced.
+	movingEntries sync.Mutex
 }
 
 // NewServer returns a Server.
@@ -145,24 +149,48 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		}
 		return dockerapi.WriteJSON(w, http.StatusOK, kept)
 	case "POST " + opInstall:
-		return s.install(r.Context(), name, attempt)
+		older, err := s.install(r.Context(), name, attempt)
+		if err != nil {
+			return err
+		}
+		return dockerapi.WriteJSON(w, http.StatusOK, older)
 	case "POST " + opDiscard:
 		return s.discard(r.Context(), name, attempt)
 	case "POST " + opTar:
 		return s.sendTar(w, r)
 	case "POST " + opStandbyTar:
 		return s.sendStandbyTar(w, r, name)
-	case "POST " + opImport, "POST " + opImportStage, "POST " + opImportCommit:
+	case "POST " + opImport, "POST " + opImportStage, "POST " + opOlderStage, "POST " + opImportCheck, "POST " + opImportCommit:
 		return s.serveImport(w, r, operation)
 	case "POST " + opLeases:
-		return s.readLeases(r.Context())
+		report, err := s.readLeases(r.Context())
+		if err != nil {
+			return err
+		}
+		return dockerapi.WriteJSON(w, http.StatusOK, report)
+	case "POST " + opRemoveLeft:
+		lastChange, err := strconv.ParseInt(r.URL.Query().Get("expendable"), 10, 64)
+		if err != nil {
+			return dockerapi.Invalid("the parameter expendable is required")
+		}
+		isGone, err := s.removeLeft(r.Context(), name, lastChange)
+		if err != nil {
+			return err
+		}
+		return dockerapi.WriteJSON(w, http.StatusOK, isGone)
 	case "POST " + opImage:
 		return callWithBody(r, s.pull)
 	case "POST " + opRepository:
 		return callWithBody(r, s.checkRepository)
+	case "POST " + opStandbyCheck:
+		return s.checkInstall(r, name)
 	case "POST " + opRound:
 		return s.sendRound(w, r, name)
-	case "POST " + opStandbyBase, "POST " + opStandbySeed, "POST " + opStandbyIndex,
+	case "POST " + opStandbyTime:
+		return s.reportStandbyTime(w, r, name)
+	case "POST " + opUnchanged:
+		return s.reportUnchanged(w, r, name)
+	case "POST " + opStandbyBase, "POST " + opStandbySeed, "POST " + opStandbyIndex, "POST " + opStandbyConfirm,
 		"POST " + opStandbyStore, "POST " + opStandbyInstall, "POST " + opStandbyRemove:
 		return s.serveStandby(w, r, name, operation)
 	}
@@ -214,15 +242,17 @@ func (s *Server) findStorage(ctx context.Context) (*storage, error) {
 	return s.engine.storage(ctx)
 }
 
-// find returns a volume, which need not exist.
+// find returns a volume, a directory or a file, which need not exist.
 func (s *Server) find(ctx context.Context, name string) (*volume, error) {
-	if s.unreadable != "" {
-		return nil, immovableError(s.unreadable)
+	in, err := s.findStorage(ctx)
+	if err != nil {
+		return nil, err
 	}
-	if localvolume.IsDirectory(name) {
-		return s.findPath(ctx, name)
+	if !localvolume.IsDirectory(name) {
+		return s.findVolume(ctx, in, name)
 	}
-	return s.engine.volume(ctx, name)
+	v := &volume{storage: in, name: name}
+	return v, s.locate(ctx, v, name)
 }
 
 // findUnused is like find, but fails if a running container uses the volume.
@@ -242,7 +272,10 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, name string) erro
 	if err != nil {
 		return err
 	}
-	usage := Usage{Exists: v.exists, Measured: true, UserMapping: cmp.Or(v.userMapping, "off"), Path: v.path}
+	usage := Usage{
+		Exists: v.exists, Measured: true, UserMapping: cmp.Or(v.userMapping, "off"), CannotReceive: v.cannotReceive,
+		Path: v.path, OlderBase: v.olderBase(),
+	}
 	if dockerapi.Bool(r, "labels") {
 		usage.Labels = v.labels
 	}
@@ -250,9 +283,9 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, name string) erro
 	case !s.writable:
 		usage.Immovable = "its skep daemon does not have --engine-api full"
 	case v.path != "":
-		usage.CannotReceive = v.cannotReceive
 		if err := s.engine.checkContainers(r.Context(), v, false); err != nil {
 			usage.Immovable = err.Error()
+			usage.IsBusy = true
 		}
 	case v.lacksExchange():
 		usage.CannotReceive = noExchange
@@ -266,7 +299,7 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, name string) erro
 		limit, _ := strconv.ParseInt(r.URL.Query().Get("limit"), 10, 64) // none by default
 		first := dockerapi.Bool(r, "first")
 		enough := func(size archive.Size) bool { return first || limit > 0 && size.Bytes > limit }
-		size, err := archive.Measure(r.Context(), v.dataDir(), enough)
+		size, err := v.measure(r.Context(), enough)
 		if err != nil {
 			return err
 		}

@@ -20,3 +20,6 @@ func (*Server) CanCopy() bool { return false }
 
 // Run returns at once.
 func (*Server) Run(context.Context) {}
+
+// ProbeDisk finds nothing out.
+func (*Server) ProbeDisk(context.Context, string) error { return nil }

@@ -1,7 +1,6 @@
 package volumecopy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,15 +24,19 @@ func (s *storage) findSubvolume(ctx context.Context, root string) (string, error
 	if err != nil {
 		return "", err
 	}
-	if size, err := archive.Measure(ctx, root, nil); err != nil || size.HasSubvolume {
-		return "", cmp.Or(err, errors.New("it contains another subvolume"))
+	size, err := archive.Measure(ctx, root, nil)
+	if err != nil {
+		return "", err
+	}
+	if size.HasSubvolume {
+		return "", errors.New("it contains another subvolume")
 	}
 	return subvolume, nil
 }
 
 // prepareSnapshots makes a staging directory for each subvolume, and then flushes all sources. That leaves little to do
 // for takeSnapshots.
-func (o *outgoing) prepareSnapshots() (err error) {
+func (o *outgoing) prepareSnapshots() error {
 	o.snapshots = map[string]*stagedData{}
 	for _, s := range o.sources {
 		s.Snapshot = ""
@@ -47,10 +50,15 @@ func (o *outgoing) prepareSnapshots() (err error) {
 		}
 		o.snapshots[s.subvolume] = data
 	}
-	for _, s := range o.sources {
-		err = cmp.Or(err, s.Flush())
+	if o.isStopped {
+		return nil
 	}
-	return err
+	for _, s := range o.sources {
+		if err := s.Flush(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // takeSnapshots takes one snapshot of each subvolume, and lets its sources read from that.
@@ -92,10 +100,7 @@ func retryWithoutSnapshot(step func() error) error {
 // them. They replace the ones that were kept for that receiver before.
 func (o *outgoing) keepSnapshots(receiver string, lifetime time.Duration) {
 	for subvolume, data := range o.snapshots {
-		// It may be in the directory of a volume, which the engine must be able to remove.
-		if btrfs.MakeWritable(filepath.Join(data.dir, snapshotName)) == nil {
-			o.staging.keep(receiver+"/snapshot"+subvolume, data.dir, lifetime)
-		}
+		o.staging.keep(receiver+"/snapshot"+subvolume, data.dir, lifetime)
 	}
 }
 

@@ -29,6 +29,8 @@ type staging struct {
 	mu      sync.Mutex
 	running map[string]*operation  // by volume; guarded by mu, as is staged
 	staged  map[string]*stagedData // by volume
+	// hasReadLedgers is also guarded by mu.
+	hasReadLedgers bool
 }
 
 // operation is a change of a volume or its staged data.
@@ -49,6 +51,10 @@ type stagedData struct {
 	complete   bool
 	// expendable is localvolume.Pass.Expendable.
 	expendable int64
+	// ledger is set for the complete data of an import.
+	ledger *ledger
+	// round is set for the indexes of a standby, if its last round has found the data at rest. staging.mu guards it.
+	round *restingRound
 }
 
 func newStaging(memory string) *staging {
@@ -149,6 +155,17 @@ func (s *staging) keep(key, dir string, lifetime time.Duration) {
 	s.staged[key] = &stagedData{dir: dir, expires: time.Now().Add(lifetime), isOptional: true}
 }
 
+// prolong lets the lifetime of the optional data of all keys with a prefix begin again.
+func (s *staging) prolong(prefix string, lifetime time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for key, data := range s.staged {
+		if data.isOptional && strings.HasPrefix(key, prefix) {
+			data.expires = time.Now().Add(lifetime)
+		}
+	}
+}
+
 // expire makes garbage of old data, and of optional data on a disk that is nearly full. It reports whether there was any.
 func (s *staging) expire() bool {
 	s.mu.Lock()
@@ -174,7 +191,8 @@ func (s *staging) needs(dir string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, data := range s.staged {
-		if data.dir == dir {
+		// That includes its ledger, and the temporary file from which a new ledger is renamed.
+		if filepath.Dir(data.dir) == filepath.Dir(dir) && strings.Contains(filepath.Base(dir), filepath.Base(data.dir)) {
 			return true
 		}
 	}
@@ -183,6 +201,9 @@ func (s *staging) needs(dir string) bool {
 
 // sweep removes the garbage.
 func (s *staging) sweep(in *storage) error {
+	if err := s.readLedgers(in); err != nil {
+		return err
+	}
 	areas, err := in.stagingAreas()
 	if s.memory != "" {
 		areas = append(areas, filepath.Join(s.memory, stagingName))
@@ -193,7 +214,8 @@ func (s *staging) sweep(in *storage) error {
 		if !errors.Is(err, fs.ErrNotExist) {
 			failures = append(failures, err)
 		}
-		for _, entry := range entries {
+		// A ledger goes before its data, so that no restart finds a part of that data.
+		for _, entry := range slices.Backward(entries) {
 			if dir := filepath.Join(area, entry.Name()); !s.needs(dir) {
 				failures = append(failures, removeStaged(dir))
 			}

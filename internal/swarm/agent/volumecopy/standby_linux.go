@@ -96,6 +96,8 @@ func (s *Server) serveStandby(w http.ResponseWriter, r *http.Request, id, operat
 	switch operation {
 	case opStandbyBase:
 		answer = b.base()
+	case opStandbyConfirm:
+		err = b.confirm(ctx, r.URL.Query().Get("base"), r.URL.Query().Get("time"))
 	case opStandbySeed:
 		answer, err = b.seed(ctx)
 	case opStandbyIndex:
@@ -106,13 +108,23 @@ func (s *Server) serveStandby(w http.ResponseWriter, r *http.Request, id, operat
 		}
 		var replaces map[string]localvolume.Former
 		_ = json.Unmarshal([]byte(r.URL.Query().Get("replaces")), &replaces) // older managers send none
-		answer, err = b.install(ctx, dockerapi.Bool(r, "older"), dockerapi.Bool(r, "aside"), replaces)
+		installed := localvolume.Installed{Older: map[string]string{}}
+		installed.Time, err = b.install(ctx, dockerapi.Bool(r, "older"), dockerapi.Bool(r, "aside"), replaces, installed.Older)
+		answer = installed.Time
+		if dockerapi.Bool(r, "reports") {
+			answer = installed
+		}
 	default:
 		body := newRequestBody(ctx, w, r, leaderTimeout)
 		defer context.AfterFunc(ctx, body.interrupt)()
 		err = b.receive(ctx, bufio.NewReaderSize(body, maxHeader), r.URL.Query().Get("time"))
 		damaged, _ := os.ReadFile(filepath.Join(dir, damageName)) // most standbys have no such file
 		answer = string(damaged)
+	}
+	if errors.Is(err, archive.ErrNoRoom) && operation == opStandbyInstall {
+		if err := b.checkOtherDisks(ctx); err != nil {
+			return err
+		}
 	}
 	if errors.Is(err, archive.ErrNoRoom) {
 		return immovableError("a standby needs room for two copies of the data in " + in.root)
@@ -190,7 +202,10 @@ func (b standby) receive(ctx context.Context, stream *bufio.Reader, began string
 		ctx := context.WithoutCancel(ctx) // to stop half way would cost a copy of all data
 		apply = func() error { return b.noteDamage(b.extract(ctx, changes.Reader(), next), began) }
 	case head.Base == "":
-		err = cmp.Or(b.removeSpare(), b.checkRoom(ctx, head.Size))
+		if err := b.removeSpare(); err != nil {
+			return err
+		}
+		err = b.checkRoom(ctx, head.Size)
 	default:
 		err = b.checkRoom(ctx, head.Size)
 	}
@@ -271,11 +286,14 @@ func (b standby) invalidateSpare() error {
 
 func (b standby) removeSpare() error { return cmp.Or(b.invalidateSpare(), os.RemoveAll(b.spare)) }
 
-// extract applies the passes of a round to the spare, and checks it against the digests, which it adds to result.
+// extract applies the passes of a round to the spare, syncs it, and checks it against the digests, which it adds to result.
 func (b standby) extract(ctx context.Context, stream *bufio.Reader, result *manifest) error {
 	for passes := 0; ; passes++ {
 		switch marker, _ := stream.ReadByte(); {
 		case marker == lastPass && passes > 0:
+			if err := archive.Sync(b.spare); err != nil {
+				return err
+			}
 			digests, err := io.ReadAll(io.LimitReader(stream, maxHeader)) // the leader ends the request only after a success
 			if err == nil && len(digests) > 0 {
 				err = json.Unmarshal(digests, &result.Digests)
@@ -289,7 +307,10 @@ func (b standby) extract(ctx context.Context, stream *bufio.Reader, result *mani
 		}
 		for i := range b.names {
 			reserve, err := makeDir(numbered(b.spare, i))
-			if err := cmp.Or(err, archive.Extract(ctx, stream, numbered(b.spare, i), reserve)); err != nil {
+			if err != nil {
+				return err
+			}
+			if err := archive.ExtractUnsynced(ctx, stream, numbered(b.spare, i), reserve); err != nil {
 				return err
 			}
 		}
@@ -336,16 +357,34 @@ func checkLayout(ctx context.Context, copyDir string, m manifest, volumes []stri
 	return nil
 }
 
+// promoteSpare makes the spare the current copy, in place of a damaged one with the manifest m.
+func (b standby) promoteSpare(m manifest) error {
+	// The manifest of a seed lacks the time, labels and digests. Other spares need no write, which a full disk would refuse.
+	if readManifest(b.spare).Generation != m.Generation {
+		if err := writeManifest(b.spare, m); err != nil {
+			return err
+		}
+	}
+	if err := exchange(b.spare, b.current); err != nil {
+		return err
+	}
+	return syncDirs(b.dir)
+}
+
 // install is localvolume.Standbys.InstallStandby. It uses up the spare, and stages all volumes before it replaces any.
-func (b standby) install(ctx context.Context, asOlder, setsAside bool, replaces map[string]localvolume.Former) (time.Time, error) {
+// It adds the older copies that it makes to older.
+func (b standby) install(
+	ctx context.Context, asOlder, setsAside bool, replaces map[string]localvolume.Former, older map[string]string,
+) (time.Time, error) {
 	m := readManifest(b.current)
+	m.Time = b.confirmedTime(m)
 	hasSpare := b.spareGeneration(m.Volumes) != "" && checkLayout(ctx, b.spare, m, m.Volumes) == nil
 	// An older copy is kept even if it is damaged: no service will run on it unasked.
 	if err := checkLayout(ctx, b.current, m, b.names); err != nil && !asOlder {
 		if !hasSpare {
 			return m.Time, immovableError(err.Error())
 		}
-		if err := cmp.Or(writeManifest(b.spare, m), exchange(b.spare, b.current), syncDirs(b.dir)); err != nil {
+		if err := b.promoteSpare(m); err != nil {
 			return m.Time, err
 		}
 		hasSpare = false
@@ -366,7 +405,9 @@ func (b standby) install(ctx context.Context, asOlder, setsAside bool, replaces 
 		}
 		labels := m.Labels[i]
 		if asOlder {
-			name, labels = localvolume.OlderName(name, m.Time), stackLabel(labels)
+			older[name] = localvolume.OlderName(name, m.Time)
+			name = older[name]
+			labels = stackLabel(labels)
 		}
 		end, err := b.staging.begin(ctx, name, operation{}, isImport)
 		if err != nil {
@@ -390,10 +431,17 @@ func (b standby) install(ctx context.Context, asOlder, setsAside bool, replaces 
 			err = archive.Clone(ctx, filepath.Join(b.current, tree), next.Dir, next.Reserve)
 		}
 	}
+	if err != nil {
+		return m.Time, err
+	}
 	for next := range replacements {
-		if err == nil {
-			_, err = next.commit(ctx)
+		former, err := next.commit(ctx)
+		if err != nil {
+			return m.Time, err
+		}
+		if former != "" && !asOlder {
+			older[next.name] = former
 		}
 	}
-	return m.Time, err
+	return m.Time, nil
 }

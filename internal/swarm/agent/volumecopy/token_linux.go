@@ -2,6 +2,7 @@ package volumecopy
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"github.com/containerd/errdefs"
@@ -14,11 +15,18 @@ import (
 // inspect describes a directory if path is one, and else a volume.
 func (s *Server) inspect(ctx context.Context, name, path string) (localdata.Data, error) {
 	if localvolume.IsDirectory(path) {
-		return s.machine.Directory(ctx, path)
+		return s.examine(ctx, path)
 	}
 	found, err := s.engine.lookUp(ctx, name)
 	if found == nil {
 		return localdata.Data{Empty: true}, err
+	}
+	data, err := s.machine.Volume(ctx, found)
+	if !errors.Is(err, localdata.ErrHalfReplaced) {
+		return data, err
+	}
+	if _, err := s.examine(ctx, localdata.DirectoryOf(found)); err != nil {
+		return data, err
 	}
 	return s.machine.Volume(ctx, found)
 }

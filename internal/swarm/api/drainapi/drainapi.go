@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/drain"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/drainstatus"
 	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -40,8 +41,8 @@ type Node interface {
 // Routes implements dockerapi.Router.
 func (s Router) Routes() []dockerapi.Route {
 	return []dockerapi.Route{
-		{Method: http.MethodPost, Path: drain.Path, Handler: s.shutDown},
-		{Method: http.MethodGet, Path: drain.Path + "/{id}", Handler: s.status},
+		{Method: http.MethodPost, Path: drainstatus.Path, Handler: s.shutDown},
+		{Method: http.MethodGet, Path: drainstatus.Path + "/{id}", Handler: s.status},
 		{Method: http.MethodGet, Path: "/services/{id}" + fit.Suffix, Handler: s.fit},
 	}
 }

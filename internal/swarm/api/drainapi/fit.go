@@ -19,12 +19,15 @@ func (s Router) fit(w http.ResponseWriter, r *http.Request, vars map[string]stri
 	if err != nil {
 		return err
 	}
-	user, service := access.UserOf(r.Context()), view.Services.Get(vars["id"])
+	user := access.UserOf(r.Context())
+	service := view.Services.Get(vars["id"])
 	if service == nil || !user.Sees(service.GetSpec().GetAnnotations().GetLabels()) {
 		return errdefs.ErrNotFound.WithMessage("no service has the ID " + vars["id"])
 	}
 	var answer fit.Answer
-	switch query, preview := r.URL.Query(), s.Scheduler.Preview(view, time.Now()); {
+	query := r.URL.Query()
+	preview := s.Scheduler.Preview(view, time.Now())
+	switch {
 	case query.Has("task"):
 		for t := range view.Tasks.ByService(service.GetId()) {
 			if slices.Contains(query["task"], t.GetId()) {
@@ -57,7 +60,8 @@ func hideAmounts(nodes []fit.Node) {
 		nodes[i].Room = 0
 		for j, l := range n.Lacks {
 			if l.Kind == fit.Resources {
-				n.Lacks[j].Has, n.Lacks[j].Free = "less is unreserved", 0
+				n.Lacks[j].Has = "less is unreserved"
+				n.Lacks[j].Free = 0
 			}
 		}
 	}

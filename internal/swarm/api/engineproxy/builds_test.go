@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
+	"github.com/skep/skep/internal/swarm/node/swarmtest"
 )
 
 // Images built by this engine are in the list of all engines as soon as the build's

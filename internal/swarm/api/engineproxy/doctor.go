@@ -13,7 +13,7 @@ import (
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/engine"
-	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/model/netreport"
 )
 
 // Doctor examines a node and its networks.
@@ -35,7 +35,7 @@ type Doctor struct {
 func mendAsPost(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, asked, _ := apiversion.CutPath(path.Clean(r.URL.Path))
-		if asked == doctor.NetworksPath && r.Method == http.MethodGet && dockerapi.Bool(r, "mend") {
+		if asked == netreport.Path && r.Method == http.MethodGet && dockerapi.Bool(r, "mend") {
 			r = r.Clone(r.Context())
 			r.Method = http.MethodPost
 		}
@@ -65,7 +65,7 @@ func (p *Proxy) doctor(w http.ResponseWriter, r *http.Request) error {
 	defer conn.Close()
 	stop := context.AfterFunc(r.Context(), func() { conn.Close() })
 	defer stop()
-	address := "http://node" + doctor.NetworksPath
+	address := "http://node" + netreport.Path
 	if mend {
 		address += "?mend=1" // earlier releases look at this, and accept any method
 	}

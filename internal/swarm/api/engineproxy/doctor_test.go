@@ -10,9 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/api/engineproxy"
-	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
+	"github.com/skep/skep/internal/swarm/model/doctorreport"
+	"github.com/skep/skep/internal/swarm/node/swarmtest"
+	"github.com/skep/skep/internal/swarm/ops/doctor"
 )
 
 func TestDoctor_givesUsersTheReportAndManagersOnlyTheFacts(t *testing.T) {
@@ -24,12 +25,12 @@ func TestDoctor_givesUsersTheReportAndManagersOnlyTheFacts(t *testing.T) {
 		handler http.Handler
 		path    string // the only one that is served
 	}{
-		"a user":                     {n, doctor.ReportPath},
+		"a user":                     {n, doctorreport.Path},
 		"a manager with full access": {n.ManagerHandler(engineproxy.Full), doctor.FactsPath},
 		"a manager with read access": {n.ManagerHandler(engineproxy.Read), doctor.FactsPath},
 		"a manager without access":   {n.ManagerHandler(engineproxy.None), ""},
 	} {
-		for _, path := range []string{doctor.ReportPath, doctor.FactsPath, doctor.FactsPath + "/.."} {
+		for _, path := range []string{doctorreport.Path, doctor.FactsPath, doctor.FactsPath + "/.."} {
 			for _, method := range []string{"GET", "POST", "DELETE"} {
 				for _, version := range []string{"", "/v1.41"} {
 					w := httptest.NewRecorder()

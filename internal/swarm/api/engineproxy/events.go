@@ -18,7 +18,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/rawstream"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/api/eventfeed"
 )
 
 // maxEvent is the largest event that is forwarded, in bytes.
@@ -67,8 +67,8 @@ func (p *Proxy) events(w http.ResponseWriter, r *http.Request) error {
 
 // selectEvents returns the events between two times that match the filters. A zero time is no
 // bound.
-func selectEvents(all []swarmapi.Event, filters apifilter.Args, since, until time.Time) []swarmapi.Event {
-	return slices.DeleteFunc(all, func(ev swarmapi.Event) bool {
+func selectEvents(all []eventfeed.Event, filters apifilter.Args, since, until time.Time) []eventfeed.Event {
+	return slices.DeleteFunc(all, func(ev eventfeed.Event) bool {
 		return !since.IsZero() && ev.TimeNano < since.UnixNano() || !until.IsZero() && ev.TimeNano > until.UnixNano() || !ev.Matches(filters)
 	})
 }
@@ -122,7 +122,7 @@ type timedEvent struct {
 }
 
 // replay sends past events. It reports whether the client is still connected.
-func (m *eventStream) replay(query url.Values, ours []swarmapi.Event) (more bool, err error) {
+func (m *eventStream) replay(query url.Values, ours []eventfeed.Event) (more bool, err error) {
 	resp, err := m.ask(query)
 	if resp == nil {
 		return false, err
@@ -154,7 +154,7 @@ func (m *eventStream) replay(query url.Values, ours []swarmapi.Event) (more bool
 }
 
 // follow sends new events until the engine ends its stream or the client disconnects.
-func (m *eventStream) follow(query url.Values, next <-chan swarmapi.Event) error {
+func (m *eventStream) follow(query url.Values, next <-chan eventfeed.Event) error {
 	resp, err := m.ask(query)
 	if resp == nil {
 		return err
@@ -207,7 +207,9 @@ func (m *eventStream) send(line []byte) bool {
 	return err == nil && http.NewResponseController(m.w).Flush() == nil
 }
 
-func (m *eventStream) line(ev swarmapi.Event) []byte { return []byte(m.before + string(ev.Raw) + "\n") }
+func (m *eventStream) line(ev eventfeed.Event) []byte {
+	return []byte(m.before + string(ev.Raw) + "\n")
+}
 
 func newLines(r io.Reader) *bufio.Scanner {
 	s := bufio.NewScanner(r)

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
+	"github.com/skep/skep/internal/swarm/node/swarmtest"
 )
 
 func TestProxy_forwardsRequestUnchanged(t *testing.T) {

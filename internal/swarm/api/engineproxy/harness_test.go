@@ -15,7 +15,7 @@ import (
 
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/api/engineproxy"
-	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
+	"github.com/skep/skep/internal/swarm/node/swarmtest"
 	"github.com/skep/skep/internal/testing/leaktest"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/lib/version"
-	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
+	"github.com/skep/skep/internal/swarm/node/swarmtest"
 )
 
 // engine is a fake engine in swarm mode of its own, which clients must not see.

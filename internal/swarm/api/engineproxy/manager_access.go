@@ -19,8 +19,10 @@ import (
 	"github.com/skep/skep/internal/lib/audit"
 	"github.com/skep/skep/internal/multiengine/images"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
-	"github.com/skep/skep/internal/swarm/api/doctor"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/model/netreport"
+	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/ops/doctor"
 )
 
 // Access is the level of access that managers have to this node's engine.
@@ -28,9 +30,9 @@ type Access string
 
 // Levels of access.
 const (
-	Full Access = "full"
-	Read Access = "read" // read-only: no changes, and no processes
-	None Access = "none"
+	Full Access = node.FullEngineAccess
+	Read Access = node.ReadEngineAccess // read-only: no changes, and no processes
+	None Access = node.NoEngineAccess
 )
 
 // ManagerHandler returns a handler that gives the swarm's managers access to this node's engine.
@@ -72,7 +74,7 @@ func (p *Proxy) serveManager(w http.ResponseWriter, r *http.Request, access Acce
 		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
 			"this node lets managers have %s access to its engine, and %s %s is not part of that: "+
 				"see --engine-api of its skep daemon", access, r.Method, asked))
-	case asked == doctor.NetworksPath:
+	case asked == netreport.Path:
 		r.URL.RawQuery = withoutNode(r.URL.Query()) // managers connect to other nodes directly
 		return p.doctor(w, r)
 	case asked == doctor.FactsPath && r.Method == http.MethodGet:
@@ -115,7 +117,7 @@ var readablePaths = regexp.MustCompile(`^(` + strings.Join([]string{
 	`/images/.+/(json|get|history|attestations)`,
 	`/distribution/.+/json`,
 	`/(networks|volumes)(/.+)?`,
-	doctor.NetworksPath,
+	netreport.Path,
 	doctor.FactsPath,
 	volumecopy.Prefix + `[^/]+/(usage|inspect)`,
 }, "|") + `)$`)

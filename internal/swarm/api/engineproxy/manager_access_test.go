@@ -14,8 +14,10 @@ import (
 	"github.com/skep/skep/internal/daemon"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/swarm/api/engineproxy"
+	"github.com/skep/skep/internal/swarm/api/historyapi"
+	"github.com/skep/skep/internal/swarm/api/logapi"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
-	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
+	"github.com/skep/skep/internal/swarm/node/swarmtest"
 )
 
 // request is a method and a path.
@@ -29,7 +31,7 @@ func allRoutes() []request {
 		{"GET", "/future"}, {"POST", "/future"}, {"PATCH", "/containers/x"},
 	}
 	variable := regexp.MustCompile(`\{[^}]*\}`)
-	for _, router := range append(daemon.ManageRouters(&multiengine.Cluster{}), swarmapi.New(nil, nil)) {
+	for _, router := range append(daemon.ManageRouters(&multiengine.Cluster{}), swarmapi.New(nil, nil), logapi.Router{}, historyapi.Router{}) {
 		for _, route := range router.Routes() {
 			r := request{route.Method, variable.ReplaceAllString(route.Path, "x")}
 			if !slices.Contains(all, r) {

@@ -15,14 +15,19 @@ import (
 	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/lib/audit"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/api/doctor"
+	"github.com/skep/skep/internal/swarm/api/eventfeed"
+	"github.com/skep/skep/internal/swarm/api/historyapi"
+	"github.com/skep/skep/internal/swarm/api/logapi"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/api/userapi"
-	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/model/doctorreport"
+	"github.com/skep/skep/internal/swarm/model/drainstatus"
+	"github.com/skep/skep/internal/swarm/model/netreport"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 // Config configures a Proxy.
@@ -74,7 +79,7 @@ type Proxy struct {
 	node       swarmapi.Node
 	managers   Managers
 	swarm      *swarmapi.Router
-	feed       *swarmapi.Feed
+	feed       *eventfeed.Feed
 	allEngines SwarmEngine
 	onlyAll    bool // see Config.OnlyAllEngines
 	logger     *slog.Logger
@@ -101,7 +106,7 @@ func New(cfg Config) (*Proxy, error) {
 	p := &Proxy{
 		engine: upstream, node: cfg.Node, volumes: cfg.Volumes, onlyAll: cfg.OnlyAllEngines, checkStart: cfg.CheckStart,
 		managers: cfg.Managers, examiner: cfg.Doctor, logger: cfg.Logger, holdThawed: cfg.HoldThawed,
-		feed: swarmapi.NewFeed(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks,
+		feed: eventfeed.New(cfg.Node, cfg.Logger), allEngines: cfg.SwarmEngine, networks: cfg.Networks,
 	}
 	p.registries = &registries{engine: upstream, helpers: cfg.Login, unreachable: map[string]outage{}}
 	p.images = &serviceimage.Resolver{Registry: p.registries, Engines: cfg.Images, PreferLocal: cfg.PreferLocalImages}
@@ -119,7 +124,12 @@ func New(cfg Config) (*Proxy, error) {
 	if options.Logger == nil {
 		options.Logger = cfg.Logger
 	}
-	p.routes = dockerapi.Routes(options, append([]dockerapi.Router{p.swarm}, cfg.Routers...)...)
+	routers := []dockerapi.Router{
+		p.swarm,
+		logapi.Router{Node: scoped},
+		historyapi.Router{Node: scoped, Images: p.images},
+	}
+	p.routes = dockerapi.Routes(options, append(routers, cfg.Routers...)...)
 	p.handler = mendAsPost(dockerapi.Guard(options, users))
 	return p, nil
 }
@@ -175,9 +185,9 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 		return p.version, false
 	case method == http.MethodGet && path == access.SelfPath:
 		return serveSelf, false
-	case path == doctor.NetworksPath && (method == http.MethodGet || method == http.MethodPost):
+	case path == netreport.Path && (method == http.MethodGet || method == http.MethodPost):
 		return p.doctor, false
-	case path == doctor.ReportPath && method == http.MethodGet:
+	case path == doctorreport.Path && method == http.MethodGet:
 		return serveExamination(p.examiner.Report), false
 	case isLookup(method, path) && p.swarm.Manages():
 		return p.registries.serveLookup, false
@@ -202,12 +212,13 @@ func (p *Proxy) handlerOf(method, path string) (answer answerer, lasting bool) {
 
 // isLasting reports whether a request of the swarm's API may take any time.
 func isLasting(method, path string) bool {
-	for _, suffix := range []string{"/logs", oneoff.RunSuffix, volumestatus.ExportSuffix, volumestatus.FailoverSuffix} {
+	suffixes := []string{"/logs", oneoff.RunSuffix, volumestatus.ExportSuffix, volumestatus.FailoverSuffix, volumestatus.UseOlderSuffix}
+	for _, suffix := range suffixes {
 		if strings.HasSuffix(path, suffix) {
 			return true
 		}
 	}
-	return path == swarmapi.WatchPath || method == http.MethodPut || strings.HasPrefix(path, drain.Path) ||
+	return path == wire.WatchPath || method == http.MethodPut || strings.HasPrefix(path, drainstatus.Path) ||
 		strings.HasPrefix(path, snapshot.Path+"/")
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -54,7 +54,8 @@ func (p *planner) checkApart(a, b *dataItem) {
 
 // checkPath refuses a new mount of a path with which its task could not start.
 func (p *planner) checkPath(d *dataItem) {
-	n, found := p.View.Nodes.Get(d.home.ID), p.answerOf(d.home.ID, d.name)
+	n := p.View.Nodes.Get(d.home.ID)
+	found := p.answerOf(d.home.ID, d.name)
 	takesTasks := !tasks.NodeDown(n) && n.GetSpec().GetAvailability() == swarmv1.NodeSpec_ACTIVE
 	switch {
 	case !takesTasks || !suits(n, d.services...):
@@ -75,7 +76,7 @@ func (p *planner) checkPath(d *dataItem) {
 // is how a renamed project looks, and two databases would damage their files.
 func (p *planner) checkOtherStacks(d *dataItem) {
 	paths := []string{d.name}
-	for _, r := range volumes.OtherPaths(p.View, d.name, d.home.ID, p.answerOf(d.home.ID, d.name).Token) {
+	for _, r := range records.OtherPaths(p.View, d.name, d.home.ID, p.answerOf(d.home.ID, d.name).Token) {
 		paths = append(paths, r.Name)
 	}
 	for _, s := range d.writers {

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/mod/semver"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
@@ -29,7 +29,8 @@ func (p *planner) chooseHomes() {
 		switch {
 		case d.home.ID != "", d.isRecorded(), d.isUndecided, hasCopies:
 		case homes[d.name] != "" && (d.isAtStackHome || isRecordedByDeploy):
-			d.home, d.isNew = localvolume.NodeOf(p.View.Nodes.Get(homes[d.name])), true
+			d.home = localvolume.NodeOf(p.View.Nodes.Get(homes[d.name]))
+			d.isNew = true
 		case problems[d.name] != "" && isRecordedByDeploy: // the tasks of other volumes can wait for a node instead
 			p.refuse("%s can get no home: %s", d.name, problems[d.name])
 		}
@@ -42,8 +43,9 @@ func (p *planner) isPreferred(name string, n *swarmv1.Node) bool {
 	if slices.Contains(p.lacking[name], localvolume.NodeOf(n)) {
 		return false
 	}
-	hasOlderCopy := volumes.Get(p.View, name).CopyOn(n.GetId()) != nil
-	isPrepared := localvolume.IsDirectory(name) && len(p.nodesWhere(name, exists)) > 0
+	hasOlderCopy := records.Get(p.View, name).CopyOn(n.GetId()) != nil
+	needsDirectory := localvolume.IsDirectory(name) || p.boundDirectory(name) != ""
+	isPrepared := needsDirectory && len(p.nodesWhere(name, exists)) > 0
 	return !hasOlderCopy && p.lackForUpload(name, n) == "" && (!isPrepared || p.answerOf(n.GetId(), name).Exists)
 }
 
@@ -57,7 +59,7 @@ func (p *planner) lackForUpload(name string, n *swarmv1.Node) string {
 	engine := semver.MajorMinor("v" + n.GetDescription().GetEngine().GetEngineVersion())
 	switch {
 	case !isUpload:
-	case !volumes.CopiesLive(n):
+	case !records.CopiesLive(n):
 		return "skep 0.3.0 with --engine-api full, on the machine of its engine"
 	case slices.ContainsFunc(p.Planned, mountsPart) && semver.Compare(engine, "v26.0") < 0:
 		return "Docker Engine 26 for the mount of a single file; mount its directory instead"

@@ -5,7 +5,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/words"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -18,7 +18,7 @@ func (p *planner) findHome(d *dataItem) (home localvolume.Node) {
 	case d.isRecorded():
 		return d.record.Node
 	case p.projectNodes[d.name] != "":
-		n, _ := volumes.FindNode(p.View, p.projectNodes[d.name]) // nil if the node was removed
+		n, _ := records.FindNode(p.View, p.projectNodes[d.name]) // nil if the node was removed
 		if !d.isGivenUp() || !tasks.NodeDown(n) {
 			return localvolume.NodeOf(n)
 		}
@@ -35,7 +35,8 @@ func (p *planner) findHome(d *dataItem) (home localvolume.Node) {
 
 // findDirectory is findHome for an absolute path that the stack writes to.
 func (p *planner) findDirectory(d *dataItem) (home localvolume.Node) {
-	ran, silent := p.nodesThatRan(d.name, d.writers...), p.nodesWhere(d.name, isSilent, d.services...)
+	ran := p.nodesThatRan(d.name, d.writers...)
+	silent := p.nodesWhere(d.name, isSilent, d.services...)
 	having := p.nodesWhere(d.name, hasFiles, d.services...)
 	if len(having) == 0 {
 		having = p.nodesWhere(d.name, hasFiles)
@@ -68,7 +69,7 @@ func (p *planner) nodesThatRan(name string, services ...*swarmv1.Service) (nodes
 	for _, s := range services {
 		for t := range p.View.Tasks.ByService(s.GetId()) {
 			n := p.View.Nodes.Get(t.GetNodeId())
-			if n != nil && !slices.Contains(nodes, localvolume.NodeOf(n)) && volumes.LastStarted(p.View, t, name) == t {
+			if n != nil && !slices.Contains(nodes, localvolume.NodeOf(n)) && records.LastStarted(p.View, t, name) == t {
 				nodes = append(nodes, localvolume.NodeOf(n))
 			}
 		}
@@ -90,7 +91,7 @@ func (p *planner) nodesWhere(
 
 // suits reports whether a node meets the constraints of all services.
 func suits(n *swarmv1.Node, services ...*swarmv1.Service) bool {
-	return !slices.ContainsFunc(services, func(s *swarmv1.Service) bool { return !volumes.MeetsConstraints(s.GetSpec().GetTask(), n) })
+	return !slices.ContainsFunc(services, func(s *swarmv1.Service) bool { return !records.MeetsConstraints(s.GetSpec().GetTask(), n) })
 }
 
 func (p *planner) answerOf(nodeID, name string) volumestatus.Found {
@@ -121,4 +122,26 @@ func nodeList(nodes []localvolume.Node) string {
 	}
 	slices.Sort(names)
 	return words.List(names)
+}
+
+// findBoundVolumes lets the directory of a bound volume answer for the volume, on the nodes that have only the directory.
+func (p *planner) findBoundVolumes() {
+	for _, d := range p.data {
+		dir := p.boundDirectory(d.name)
+		if dir == "" {
+			continue
+		}
+		for i, f := range p.Found[d.name] {
+			if inPlace := p.answerOf(f.Node.ID, dir); isMissing(f) && inPlace.KeepsData {
+				p.Found[d.name][i] = inPlace
+			}
+		}
+		if having := p.nodesWhere(d.name, hasFiles); len(having) > 1 && len(d.writers) > 0 && !d.isGivenUp() {
+			p.warn("volume %s is bound to %s, which has files on %s; its services wait until you choose: skep volume use %[1]s NODE",
+				d.name, dir, nodeList(having))
+		}
+		if len(p.nodesWhere(dir, isMissing)) == len(p.Found[dir]) {
+			p.warn("volume %s is bound to %s, which no node has; its services cannot start until you create it", d.name, dir)
+		}
+	}
 }

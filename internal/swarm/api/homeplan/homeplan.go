@@ -7,16 +7,20 @@
 //  2. Find the data that exists. Its record says where it is. Data without a record is looked for in the answers of the
 //     nodes (find.go).
 //  3. Let the scheduler choose the nodes for new data (choose.go).
-//  4. Say how many machines the stack needs, what has no copy, and what a failover loses (summary.go).
+//  4. Say how many machines the stack needs, and what has no copy (summary.go).
 //  5. Refuse a deploy after which a task would not get its data, or would damage that of another stack (check.go).
+//  6. Say what would become of the stack without each machine (forecast.go).
 package homeplan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/lib/lists"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -35,19 +39,21 @@ type dataItem struct {
 	isUndecided bool
 	// isAtStackHome is set if the data has a localvolume.HomeStack, and isPerReplica if other replicas have their own.
 	isAtStackHome, isPerReplica bool
+	// obstacle says why skep cannot copy the data.
+	obstacle stackdata.Obstacle
 }
 
 func (d *dataItem) isPath() bool { return localvolume.IsDirectory(d.name) }
 
 // isRecorded reports whether only the record decides where the data is.
-func (d *dataItem) isRecorded() bool { return !volumes.MayGetHome(d.record) }
+func (d *dataItem) isRecorded() bool { return !records.MayGetHome(d.record) }
 
 func (d *dataItem) isGivenUp() bool { return d.record != nil && d.record.State == localvolume.GivenUp }
 
 type planner struct {
 	Input
 	result volumestatus.Homes
-	users  map[string][]*volumes.User
+	users  map[string][]*records.User
 	// projectNodes has an entry for each path that is data. Its value is Bind.Node.
 	projectNodes map[string]string
 	// lacking has the nodes that lack a path of skeplabel.MachinePaths, by that path.
@@ -57,11 +63,13 @@ type planner struct {
 
 // Plan returns the homes of a stack's data.
 func Plan(in Input) volumestatus.Homes {
-	p := &planner{Input: in, users: volumes.Users(in.View), projectNodes: map[string]string{}}
-	p.result.Data, p.result.Paths = map[string]volumestatus.Home{}, map[string][]volumestatus.PathSetting{}
+	p := &planner{Input: in, users: records.Users(in.View), projectNodes: map[string]string{}}
+	p.result.Data = map[string]volumestatus.Home{}
+	p.result.Paths = map[string][]volumestatus.PathSetting{}
 	p.lacking = map[string][]localvolume.Node{}
 	p.sortPaths()
 	p.collectData()
+	p.findBoundVolumes()
 	for _, d := range p.data {
 		d.home = p.findHome(d)
 	}
@@ -74,34 +82,36 @@ func Plan(in Input) volumestatus.Homes {
 		p.check(d)
 		p.addHome(d)
 	}
+	p.reportForecast()
 	return p.result
 }
 
 // collectData lists the data of the first replica of each service.
 func (p *planner) collectData() {
 	byName := map[string]*dataItem{}
-	for _, s := range p.Planned {
-		for _, m := range mountsOf(s) {
-			record := volumes.Get(p.View, m.Name)
-			_, isDataPath := p.projectNodes[m.Name]
-			isOfMachines := localvolume.IsDirectory(m.Name) && !isDataPath && volumes.MayGetHome(record)
-			isShared := record != nil && record.State == localvolume.Shared && !isDataPath
-			if !m.NeedsHome || isOfMachines || isShared {
-				continue
-			}
-			d := byName[m.Name]
-			if d == nil {
-				d = &dataItem{name: m.Name, record: record}
-				byName[m.Name], p.data = d, append(p.data, d)
-			}
-			d.isAtStackHome = d.isAtStackHome || localvolume.HomeStack(s, m) != ""
-			d.isPerReplica = m.PerSlot && !localvolume.HasOneReplica(s)
-			if waits(s) {
-				d.services = append(d.services, s)
-			}
-			if m.Writes {
-				d.writers = append(d.writers, s)
-			}
+	for _, item := range stackdata.Of(p.View, p.Planned) {
+		s := item.Service
+		record := records.Get(p.View, item.Name)
+		_, isDataPath := p.projectNodes[item.Name]
+		isOfMachines := localvolume.IsDirectory(item.Name) && !isDataPath && records.MayGetHome(record)
+		isShared := item.Record.State == localvolume.Shared && !isDataPath
+		if !item.NeedsHome || item.IsLeftOver || item.IsOfLaterReplica || isOfMachines || isShared {
+			continue
+		}
+		d := byName[item.Name]
+		if d == nil {
+			d = &dataItem{name: item.Name, record: record}
+			byName[item.Name] = d
+			p.data = append(p.data, d)
+		}
+		d.isAtStackHome = d.isAtStackHome || localvolume.HomeStack(s, item.Mount) != ""
+		d.isPerReplica = item.PerSlot && !localvolume.HasOneReplica(s)
+		d.obstacle = cmp.Or(d.obstacle, item.Unreadable)
+		if waits(s) {
+			d.services = lists.AppendNew(d.services, s)
+		}
+		if item.Writes {
+			d.writers = lists.AppendNew(d.writers, s)
 		}
 	}
 }
@@ -111,7 +121,7 @@ func (p *planner) addHome(d *dataItem) {
 	if d.isRecorded() {
 		return
 	}
-	home := volumestatus.Home{Node: volumes.DescribeNode(p.View, d.home), IsNew: d.isNew}
+	home := volumestatus.Home{Node: records.DescribeNode(p.View, d.home), IsNew: d.isNew}
 	if d.isPath() {
 		found := p.answerOf(d.home.ID, d.name)
 		home.IsNew = !found.Exists && (found.Error == "" || p.getsNewMount(d))
@@ -131,7 +141,7 @@ func (p *planner) addHome(d *dataItem) {
 
 // isNewMount reports whether the deployed version of a service, if there is one, does not mount a volume or a path.
 func (p *planner) isNewMount(s *swarmv1.Service, name string) bool {
-	return !slices.ContainsFunc(p.users[name], func(u *volumes.User) bool { return u.Service.GetId() == s.GetId() })
+	return !slices.ContainsFunc(p.users[name], func(u *records.User) bool { return u.Service.GetId() == s.GetId() })
 }
 
 // getsNewMount reports whether the deploy gives the data to a service that does not have it yet.

@@ -9,7 +9,8 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -24,6 +25,10 @@ type Input struct {
 	// Found has the answers of all nodes to Questions.
 	Found   map[string][]volumestatus.Found
 	Preview scheduler.Preview
+	// Forecast is scheduler.Scheduler.ForecastAfter for View. It may be nil.
+	Forecast func(planned []*swarmv1.Service, homes map[string]string) ([]*forecast.Stack, error)
+
+	isLimited bool // see LimitToStack
 }
 
 // Add adds a service to Planned, with the ID and the anonymous volumes of its deployed version. It ignores a spec that
@@ -31,7 +36,8 @@ type Input struct {
 func (in *Input) Add(spec *swarmv1.ServiceSpec) {
 	s := &swarmv1.Service{Id: "planned-" + spec.GetAnnotations().GetName(), Spec: spec}
 	if deployed := in.View.Services.ByName(nameOf(s)); stackOf(deployed) == in.Stack {
-		s.Id, s.AnonymousVolumes = deployed.GetId(), deployed.GetAnonymousVolumes()
+		s.Id = deployed.GetId()
+		s.AnonymousVolumes = deployed.GetAnonymousVolumes()
 	}
 	if stackOf(s) == in.Stack && spec.GetTask().GetContainer() != nil {
 		in.Planned = append(in.Planned, s)
@@ -41,6 +47,7 @@ func (in *Input) Add(spec *swarmv1.ServiceSpec) {
 // LimitToStack is for the request of a deployer. It drops all that would reveal the files of nodes, or the data of
 // other stacks.
 func (in *Input) LimitToStack() {
+	in.isLimited = true
 	in.Binds = nil
 	for name := range in.Uploads {
 		in.Uploads[name] = ""
@@ -56,8 +63,16 @@ func (in *Input) LimitToStack() {
 	}
 }
 
-// Questions returns the names that the nodes must be asked about: the paths of the request, and the volumes without a
-// home that some node has.
+// boundDirectory returns the directory that a volume without a home is bound to, or "".
+func (in *Input) boundDirectory(name string) string {
+	if in.isLimited || !records.MayGetHome(records.Get(in.View, name)) {
+		return ""
+	}
+	return records.DefinitionOn(in.Planned, nil, name).DataDirectory()
+}
+
+// Questions returns the names that the nodes must be asked about: the paths of the request, the volumes without a home that
+// some node has, and the directories that such volumes are bound to.
 func (in *Input) Questions(inventories map[string]localvolume.Inventory) (names []string) {
 	names = slices.DeleteFunc(slices.Collect(maps.Values(in.Uploads)), func(name string) bool { return !path.IsAbs(name) })
 	for _, s := range in.Planned {
@@ -65,8 +80,11 @@ func (in *Input) Questions(inventories map[string]localvolume.Inventory) (names 
 			names = append(names, b.Source)
 		}
 		for _, m := range mountsOf(s) {
+			if dir := in.boundDirectory(m.Name); dir != "" {
+				names = append(names, m.Name, dir)
+			}
 			for _, inventory := range inventories {
-				if inventory.Volumes[m.Name].KeepsData && volumes.MayGetHome(volumes.Get(in.View, m.Name)) {
+				if inventory.Volumes[m.Name].KeepsData && records.MayGetHome(records.Get(in.View, m.Name)) {
 					names = append(names, m.Name)
 				}
 			}

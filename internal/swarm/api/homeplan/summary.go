@@ -1,14 +1,14 @@
 package homeplan
 
 import (
-	"cmp"
 	"slices"
-	"time"
+	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/control"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/advice"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -23,9 +23,9 @@ func (p *planner) countMachines() {
 		}
 	}
 	isUnknown := func(n localvolume.Node) bool { return n.ID == "" }
-	switch target := volumes.HomesOf(p.View, p.users, p.Stack).Target; {
+	switch target := advice.HomesOf(p.View, p.users, p.Stack).Target; {
 	case len(homes) == 0, slices.ContainsFunc(homes, isUnknown):
-	case len(homes) == 1 && slices.ContainsFunc(p.Planned, failsOver): // reportFailover says what its death means
+	case len(homes) == 1 && slices.ContainsFunc(p.Planned, failsOver): // reportForecast says what its death means
 	case len(homes) == 1:
 		p.note("the stack needs 1 machine: %s, the home of its data", homes[0])
 	case target == "":
@@ -44,9 +44,14 @@ func (p *planner) reportCopies() {
 	for _, d := range p.data {
 		suitable := slices.DeleteFunc(slices.Clone(nodes), func(n *swarmv1.Node) bool { return !suits(n, d.services...) })
 		switch isAsked := slices.ContainsFunc(d.writers, asks); {
+		case d.obstacle.Reason != "" && slices.ContainsFunc(d.services, asks):
+			p.warn("the stack gets no standby, because skep cannot copy %s: %s. %s", d.name, d.obstacle.Reason,
+				strings.TrimSuffix(d.obstacle.Remedy, "."))
+		case d.obstacle.Reason != "":
+			p.note("skep cannot move, copy or save %s: %s", d.name, d.obstacle.Reason)
 		case isAsked && len(suitable) < 2:
 			p.warn("%s gets no standby until a second node meets the constraints of its services", d.name)
-		case !isAsked && volumes.StandbyOf(p.View, d.name) != nil && len(d.writers) > 0 && !slices.ContainsFunc(p.Planned, asks):
+		case !isAsked && records.StandbyOf(p.View, d.name) != nil && len(d.writers) > 0 && !slices.ContainsFunc(p.Planned, asks):
 			p.warn("the standby of %s is removed, since the files no longer ask for one", d.name)
 		case !isAsked && !d.isPerReplica && len(suitable) > 1 && slices.ContainsFunc(d.writers, waits):
 			unprotected = append(unprotected, d.name)
@@ -57,17 +62,15 @@ func (p *planner) reportCopies() {
 	}
 }
 
-// reportFailover says what an automatic failover can lose, and refuses now what the leader would refuse half way.
+// reportFailover warns of data that does not ask for an automatic failover, and refuses now what the leader would refuse half way.
 func (p *planner) reportFailover() {
-	var interval time.Duration
 	for _, s := range p.Planned {
-		if err := cmp.Or(control.CheckFences(p.View, s, slices.Values(p.Planned)), control.CheckLeaseNodes(p.View, s)); err != nil {
+		if err := control.CheckFences(p.View, s, slices.Values(p.Planned)); err != nil {
+			p.refuse("%v", err)
+		} else if err := control.CheckLeaseNodes(p.View, s); err != nil {
 			p.refuse("%v", err)
 		} else if err := control.CheckFences(p.View, s, p.View.Services.All()); err != nil {
 			p.refuse("%v. That concerns a service as it is deployed now; change it first", err)
-		}
-		if failsOver(s) {
-			interval = max(interval, skeplabel.StandbyOf(s.GetSpec().GetAnnotations()))
 		}
 	}
 	for _, d := range p.data {
@@ -77,14 +80,10 @@ func (p *planner) reportFailover() {
 				p.checkLease(d, s)
 			case failsOver(p.View.Services.Get(s.GetId())):
 				p.warn("failover auto is turned off for %s: if its home dies, it waits for you", d.name)
-			case interval > 0 && skeplabel.StandbyOf(s.GetSpec().GetAnnotations()) > 0:
+			case slices.ContainsFunc(p.Planned, failsOver) && skeplabel.StandbyOf(s.GetSpec().GetAnnotations()) > 0:
 				p.warn("service %s lacks failover auto, so no data that shares its standby fails over by itself", nameOf(s))
 			}
 		}
-	}
-	if interval > 0 {
-		p.note("failover auto: if the home dies, services are back in about a minute without their last writes: usually up to %s, at most %s",
-			words.Duration(interval), words.Duration(2*interval+time.Minute))
 	}
 }
 
@@ -92,7 +91,7 @@ func (p *planner) reportFailover() {
 func (p *planner) checkLease(d *dataItem, s *swarmv1.Service) {
 	var unsupported error
 	var witnesses []string
-	standby := volumes.StandbyOf(p.View, d.name)
+	standby := records.StandbyOf(p.View, d.name)
 	for n := range p.View.Nodes.All() {
 		if n.GetId() == d.home.ID || !suits(n, d.services...) || (standby != nil && n.GetId() != standby.Node.ID) {
 			continue
@@ -101,12 +100,8 @@ func (p *planner) checkLease(d *dataItem, s *swarmv1.Service) {
 			witnesses = append(witnesses, n.GetId())
 		}
 	}
-	isSpare := func(id string) bool { return !volumes.IsNeededForMajority(p.View, id) }
 	if len(witnesses) == 0 && unsupported != nil {
 		p.refuse("%v", unsupported)
-	} else if len(witnesses) > 0 && (!isSpare(d.home.ID) || !slices.ContainsFunc(witnesses, isSpare)) {
-		p.warn("the stack will not fail over by itself: the managers have no majority without its home or its standby's node; " +
-			"make three nodes managers with docker node promote")
 	}
 }
 

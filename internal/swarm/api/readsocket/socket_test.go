@@ -22,6 +22,7 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/api/eventfeed"
 	"github.com/skep/skep/internal/swarm/api/readsocket"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/node"
@@ -86,7 +87,7 @@ func start(t *testing.T) (*worker, *readsocket.Node, func()) {
 	n := readsocket.New(w)
 	var running sync.WaitGroup
 	running.Go(func() { _ = server.Serve(w.manager) })
-	running.Go(func() { _ = swarmapi.NewFeed(n, slog.New(slog.DiscardHandler)).Run(t.Context()) })
+	running.Go(func() { _ = eventfeed.New(n, slog.New(slog.DiscardHandler)).Run(t.Context()) })
 	t.Cleanup(func() {
 		server.Stop()
 		running.Wait()

@@ -7,27 +7,12 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
-
-// CheckPath is the route that returns a [Check]. Its parameters are name, and service once for each service to
-// compare. With local=1, no registry is asked.
-const CheckPath = "/skep/service-image"
-
-// Check says which image a name would mean in an update. Fields are only added.
-type Check struct {
-	// Found is false if neither the registry nor the swarm has the image.
-	Found bool
-	// Digest is the registry's. It is empty for an image that was built or loaded in the swarm.
-	Digest string `json:",omitempty"`
-	// Error says why the registry has not answered.
-	Error string `json:",omitempty"`
-	// Outdated has the IDs of the services that run another image.
-	Outdated []string `json:",omitempty"`
-}
 
 // Check resolves a name without storing anything, and compares the result with the images of services. Without
 // a login, that of the service that was changed last is used.
-func (r *Resolver) Check(ctx context.Context, name, login string, services []*swarmv1.Service) Check {
+func (r *Resolver) Check(ctx context.Context, name, login string, services []*swarmv1.Service) wire.ImageCheck {
 	newestFirst := func(a, b *swarmv1.Service) int {
 		return b.GetMeta().GetUpdatedAt().AsTime().Compare(a.GetMeta().GetUpdatedAt().AsTime())
 	}
@@ -44,7 +29,7 @@ func (r *Resolver) Check(ctx context.Context, name, login string, services []*sw
 	}
 	held := r.inSwarm(ctx, spec)
 	found, err := r.lookUpWith(ctx, Request{Spec: spec}, held)
-	check := Check{Found: found != nil}
+	check := wire.ImageCheck{Found: found != nil}
 	if err != nil {
 		check.Error = err.Error()
 		return check

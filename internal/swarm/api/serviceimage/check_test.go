@@ -9,6 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 func TestCheck_namesTheServicesThatRunAnotherImage(t *testing.T) {
@@ -20,13 +21,13 @@ func TestCheck_namesTheServicesThatRunAnotherImage(t *testing.T) {
 	both := []string{"resolved", "pinned"}
 	for name, c := range map[string]struct {
 		world world
-		want  serviceimage.Check
+		want  wire.ImageCheck
 	}{
-		"unchanged":     {world{digest: "sha256:one"}, serviceimage.Check{Found: true, Digest: "sha256:one"}},
-		"pushed again":  {world{digest: "sha256:two"}, serviceimage.Check{Found: true, Digest: "sha256:two", Outdated: both}},
-		"built":         {world{digest: "sha256:one", held: built("id")}, serviceimage.Check{Found: true, Outdated: both}},
-		"no registry":   {world{}, serviceimage.Check{Error: "connection refused"}},
-		"an older pull": {world{held: pulled("id", "sha256:zero")}, serviceimage.Check{Found: true, Error: "connection refused"}},
+		"unchanged":     {world{digest: "sha256:one"}, wire.ImageCheck{Found: true, Digest: "sha256:one"}},
+		"pushed again":  {world{digest: "sha256:two"}, wire.ImageCheck{Found: true, Digest: "sha256:two", Outdated: both}},
+		"built":         {world{digest: "sha256:one", held: built("id")}, wire.ImageCheck{Found: true, Outdated: both}},
+		"no registry":   {world{}, wire.ImageCheck{Error: "connection refused"}},
+		"an older pull": {world{held: pulled("id", "sha256:zero")}, wire.ImageCheck{Found: true, Error: "connection refused"}},
 	} {
 		refreshes := 0
 		c.world.onRefresh = func() { refreshes++ }

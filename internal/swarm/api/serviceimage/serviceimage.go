@@ -51,9 +51,6 @@ type Resolver struct {
 	PreferLocal bool
 }
 
-// KeepParameter is the parameter of a service's update that sets Request.KeepsImage if it is 1.
-const KeepParameter = "keepImage"
-
 // Request is a spec that is about to be stored.
 type Request struct {
 	Spec *swarmv1.ServiceSpec
@@ -65,7 +62,7 @@ type Request struct {
 	LookedUp bool
 	// MayBeNamed is set if the user may have named the image, but the client has not asked the registry.
 	MayBeNamed bool
-	// KeepsImage is set if the client asks that an unchanged name keeps its meaning; see KeepParameter.
+	// KeepsImage is set if the client asks that an unchanged name keeps its meaning; see wire.KeepImageParameter.
 	KeepsImage bool
 	// WantsDigest is set for clients that leave it to the server to add the digest to the name.
 	WantsDigest bool

@@ -10,16 +10,18 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/wire"
 	"github.com/skep/skep/internal/swarm/node"
 	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
 func (s *Router) initSwarm(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
 	var req api.InitRequest
-	if err := readBody(r, &req); err != nil {
+	if err := managercall.ReadBody(r, &req); err != nil {
 		return err
 	}
 	req.Spec.EncryptionConfig.AutoLockManagers = req.Spec.EncryptionConfig.AutoLockManagers || req.AutoLockManagers
@@ -56,7 +58,7 @@ func (s *Router) initSwarm(w http.ResponseWriter, r *http.Request, _ map[string]
 
 func (s *Router) joinSwarm(_ http.ResponseWriter, r *http.Request, _ map[string]string) error {
 	var req api.JoinRequest
-	if err := readBody(r, &req); err != nil {
+	if err := managercall.ReadBody(r, &req); err != nil {
 		return err
 	}
 	availability, err := convert.StoredAvailability(req.Availability)
@@ -104,7 +106,7 @@ func (errNoCluster) Unwrap() error { return errdefs.ErrUnavailable }
 
 func updateSwarm(c call, _ http.ResponseWriter, r *http.Request) error {
 	var want api.Spec
-	if err := readBody(r, &want); err != nil {
+	if err := managercall.ReadBody(r, &want); err != nil {
 		return err
 	}
 	version, err := versionOf(r, "swarm")
@@ -135,7 +137,7 @@ func updateSwarm(c call, _ http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Router) unlockKey(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
-	ctx, cancel := context.WithTimeout(r.Context(), controlTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), managercall.Timeout)
 	defer cancel()
 	client, err := s.node.CA(ctx)
 	if err != nil {
@@ -150,19 +152,15 @@ func (s *Router) unlockKey(w http.ResponseWriter, r *http.Request, _ map[string]
 
 func (s *Router) unlock(_ http.ResponseWriter, r *http.Request, _ map[string]string) error {
 	var req api.UnlockRequest
-	if err := readBody(r, &req); err != nil {
+	if err := managercall.ReadBody(r, &req); err != nil {
 		return err
 	}
 	return s.node.Unlock(r.Context(), req.UnlockKey)
 }
 
-// ListenRequest is the body of POST /swarm/listen, a route that engines don't have. The addresses
-// are like those of InitRequest, but ListenAddr is required, unless the request has only TemporaryAddr.
-type ListenRequest struct{ ListenAddr, AdvertiseAddr, TemporaryAddr string }
-
 func (s *Router) listen(_ http.ResponseWriter, r *http.Request, _ map[string]string) error {
-	var req ListenRequest
-	if err := readBody(r, &req); err != nil {
+	var req wire.ListenRequest
+	if err := managercall.ReadBody(r, &req); err != nil {
 		return err
 	}
 	if req.TemporaryAddr == "" || req.ListenAddr != "" || req.AdvertiseAddr != "" {
@@ -180,8 +178,5 @@ func (s *Router) reconnect(w http.ResponseWriter, r *http.Request, _ map[string]
 	if err != nil {
 		return err
 	}
-	return dockerapi.WriteJSON(w, http.StatusOK, Reconnected{silent})
+	return dockerapi.WriteJSON(w, http.StatusOK, wire.Reconnected{Silent: silent})
 }
-
-// Reconnected is the response to POST /swarm/reconnect. Silent has the addresses at which no node has answered.
-type Reconnected struct{ Silent []string }

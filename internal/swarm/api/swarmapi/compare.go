@@ -10,7 +10,8 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/swarm/api/serviceimage"
+	"github.com/skep/skep/internal/swarm/api/managercall"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 // This file has the routes that tell a client whether an update would change what it cannot read: the image that a
@@ -30,7 +31,7 @@ func checkImage(c call, w http.ResponseWriter, r *http.Request) error {
 		}
 		services = found.GetServices()
 	}
-	check := serviceimage.Check{Found: true} // without a resolver, that is up to each node
+	check := wire.ImageCheck{Found: true} // without a resolver, that is up to each node
 	if c.images != nil {
 		if r.URL.Query().Get("local") == "1" {
 			c.images = c.images.Offline()
@@ -44,7 +45,7 @@ func checkImage(c call, w http.ResponseWriter, r *http.Request) error {
 // manager's own store, because the leader never returns it.
 func (s *Router) compareSecret(c call, w http.ResponseWriter, r *http.Request) error {
 	var want api.SecretSpec
-	if err := readBody(r, &want); err != nil {
+	if err := managercall.ReadBody(r, &want); err != nil {
 		return err
 	}
 	current, err := findSecret(c)
@@ -56,8 +57,5 @@ func (s *Router) compareSecret(c call, w http.ResponseWriter, r *http.Request) e
 		return status.Error(codes.Unavailable, "this manager has not received the latest change of the secret; try again")
 	}
 	same := subtle.ConstantTimeCompare(own.GetSpec().GetData(), want.Data) == 1
-	return dockerapi.WriteJSON(w, http.StatusOK, Comparison{same})
+	return dockerapi.WriteJSON(w, http.StatusOK, wire.Comparison{Same: same})
 }
-
-// Comparison is the response to POST /secrets/{id}/compare.
-type Comparison struct{ Same bool }

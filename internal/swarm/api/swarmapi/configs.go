@@ -7,6 +7,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 )
 
@@ -26,7 +27,7 @@ func listConfigs(c call, w http.ResponseWriter, r *http.Request) error {
 
 func createConfig(c call, w http.ResponseWriter, r *http.Request) error {
 	var want api.ConfigSpec
-	if err := readBody(r, &want); err != nil {
+	if err := managercall.ReadBody(r, &want); err != nil {
 		return err
 	}
 	made, err := c.control.CreateConfig(c.ctx, &swarmv1.CreateConfigRequest{Spec: convert.StoredConfigSpec(want)})
@@ -54,7 +55,7 @@ func findConfig(c call) (*swarmv1.Config, error) {
 
 func updateConfig(c call, _ http.ResponseWriter, r *http.Request) error {
 	var want api.ConfigSpec
-	if err := readBody(r, &want); err != nil {
+	if err := managercall.ReadBody(r, &want); err != nil {
 		return err
 	}
 	version, err := versionOf(r, "config")

@@ -10,10 +10,10 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
-	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/node/swarmtest"
 )
 
 func escape(s string) string { return url.QueryEscape(s) }

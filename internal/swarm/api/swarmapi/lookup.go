@@ -1,6 +1,7 @@
 package swarmapi
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 )
 
@@ -54,6 +56,16 @@ func (l lookup[T]) resolve(ref string) (T, error) {
 		return none, dockerapi.Invalid("%s %s is ambiguous (%d matches found)", l.kind, ref, len(all))
 	}
 	return none, notFound{l.kind, ref}
+}
+
+// FindService returns the service with an ID, a name, or a unique prefix of an ID.
+func FindService(ctx context.Context, control swarmv1.ControlClient, ref string) (*swarmv1.Service, error) {
+	return findService(call{ctx: ctx, control: control, ref: ref})
+}
+
+// FindTask returns the task with an ID, a name, or a unique prefix of an ID.
+func FindTask(ctx context.Context, control swarmv1.ControlClient, ref string) (*swarmv1.Task, error) {
+	return findTask(call{ctx: ctx, control: control, ref: ref})
 }
 
 // managerHandler handles a request with a manager's API.

@@ -12,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 )
 
@@ -40,7 +41,7 @@ type ipamRequest struct {
 // CreateNetwork creates a swarm network. The body is the same as for an engine's network.
 func (s *Router) CreateNetwork(ctx context.Context, body []byte) (network.CreateResponse, error) {
 	var out network.CreateResponse
-	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
+	ctx, cancel := context.WithTimeout(ctx, managercall.Timeout)
 	defer cancel()
 	control, err := s.node.Control(ctx)
 	if err != nil {

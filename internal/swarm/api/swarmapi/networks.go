@@ -13,6 +13,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/model/history"
 )
@@ -111,7 +112,7 @@ func chooseNetwork(all []*swarmv1.Network, ref string) (*swarmv1.Network, error)
 
 // RemoveNetwork removes a swarm network, given by ID, name or ID prefix.
 func (s *Router) RemoveNetwork(ctx context.Context, ref string) error {
-	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
+	ctx, cancel := context.WithTimeout(ctx, managercall.Timeout)
 	defer cancel()
 	control, all, err := s.allNetworks(ctx)
 	if err != nil {
@@ -132,7 +133,7 @@ func (s *Router) PruneNetworks(ctx context.Context, filters apifilter.Args) ([]s
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
+	ctx, cancel := context.WithTimeout(ctx, managercall.Timeout)
 	defer cancel()
 	control, all, err := s.allNetworks(ctx)
 	if err != nil || len(all) == 0 {

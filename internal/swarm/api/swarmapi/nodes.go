@@ -8,6 +8,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 )
 
@@ -66,7 +67,7 @@ func findNode(c call) (*swarmv1.Node, error) {
 
 func updateNode(c call, _ http.ResponseWriter, r *http.Request) error {
 	var want api.NodeSpec
-	if err := readBody(r, &want); err != nil {
+	if err := managercall.ReadBody(r, &want); err != nil {
 		return err
 	}
 	version, err := versionOf(r, "node")

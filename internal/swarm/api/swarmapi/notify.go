@@ -11,10 +11,11 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/swarm/api/notify"
-	"github.com/skep/skep/internal/swarm/api/notify/receiver"
+	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/resource"
+	"github.com/skep/skep/internal/swarm/ops/notify"
+	"github.com/skep/skep/internal/swarm/ops/notify/receiver"
 )
 
 // withReceivers returns a handler for admins, which gets the current state. It checks the name in the path, if any.
@@ -46,7 +47,7 @@ func listReceivers(_ call, view *store.View, _ *http.Request) (any, error) {
 // addReceiver stores a receiver that accepts a test message, and returns its name. It may exist already.
 func addReceiver(c call, view *store.View, r *http.Request) (any, error) {
 	var added receiver.Receiver
-	if err := readBody(r, &added); err != nil {
+	if err := managercall.ReadBody(r, &added); err != nil {
 		return nil, err
 	}
 	test, err := sendTest(r.Context(), view, added)
@@ -116,7 +117,7 @@ func explainFailure(err error) string {
 
 // updateReceivers changes the stored receivers. It reads them anew and has its own timeout, because a test may have taken minutes.
 func updateReceivers(ctx context.Context, c call, change func(map[string]receiver.Receiver)) error {
-	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
+	ctx, cancel := context.WithTimeout(ctx, managercall.Timeout)
 	defer cancel()
 	view, err := c.node.CurrentView(ctx)
 	if err != nil {

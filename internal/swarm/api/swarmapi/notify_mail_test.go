@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/skep/skep/internal/swarm/api/notify"
-	"github.com/skep/skep/internal/swarm/api/notify/receiver"
+	"github.com/skep/skep/internal/swarm/ops/notify"
+	"github.com/skep/skep/internal/swarm/ops/notify/receiver"
 )
 
 // serveMail returns the address of a mail server that refuses bob@x while isGone is true.

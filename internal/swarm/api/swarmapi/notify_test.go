@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skep/skep/internal/swarm/api/notify"
-	"github.com/skep/skep/internal/swarm/api/notify/receiver"
-	"github.com/skep/skep/internal/swarm/api/swarmapi"
+	"github.com/skep/skep/internal/swarm/model/wire"
+	"github.com/skep/skep/internal/swarm/ops/notify"
+	"github.com/skep/skep/internal/swarm/ops/notify/receiver"
 )
 
 func TestReceivers_areTestedAndNamedButNeverShown(t *testing.T) {
@@ -23,7 +23,7 @@ func TestReceivers_areTestedAndNamedButNeverShown(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	watch := d.Do(t.Context(), http.MethodGet, swarmapi.WatchPath, http.NoBody)
+	watch := d.Do(t.Context(), http.MethodGet, wire.WatchPath, http.NoBody)
 	defer watch.Body.Close()
 	body := func(path string) string { return `{"URL":"` + server.URL + path + `?s3cret"}` }
 

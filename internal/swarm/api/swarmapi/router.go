@@ -2,32 +2,25 @@ package swarmapi
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"strconv"
 	"strings"
-	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
-	"github.com/skep/skep/internal/swarm/api/notify/receiver"
+	"github.com/skep/skep/internal/swarm/access/users"
+	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
-	"github.com/skep/skep/internal/swarm/api/users"
-	"github.com/skep/skep/internal/swarm/manager/drain"
+	"github.com/skep/skep/internal/swarm/model/drainstatus"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/wire"
+	"github.com/skep/skep/internal/swarm/ops/notify/receiver"
 )
-
-// controlTimeout limits how long a request waits for the manager. Without a quorum, the
-// manager would never respond.
-const controlTimeout = 20 * time.Second
 
 // Router has the swarm mode routes of a node, whether or not it is in a swarm.
 type Router struct {
@@ -47,19 +40,17 @@ func Owns(path string) bool {
 	case "swarm", "nodes", "secrets", "configs", "services", "tasks":
 		return true
 	}
-	if strings.HasPrefix(path+"/", users.Path+"/") || strings.HasPrefix(path+"/", drain.Path+"/") ||
+	if strings.HasPrefix(path+"/", users.Path+"/") || strings.HasPrefix(path+"/", drainstatus.Path+"/") ||
 		strings.HasPrefix(path, history.StacksPath+"/") || path == volumestatus.FindPath {
 		return true
 	}
-	return path == WatchPath || path == LogsPath || path == serviceimage.CheckPath || strings.HasPrefix(path+"/", snapshot.Path+"/") ||
+	return path == wire.WatchPath || path == wire.LogsPath || path == wire.ImageCheckPath || strings.HasPrefix(path+"/", snapshot.Path+"/") ||
 		strings.HasPrefix(path+"/", volumestatus.Path+"/") || strings.HasPrefix(path+"/", receiver.Path+"/")
 }
 
 // Routes implements dockerapi.Router.
 func (s *Router) Routes() []dockerapi.Route {
 	const get, post, remove = http.MethodGet, http.MethodPost, http.MethodDelete
-	const deploys = history.StacksPath + "/{stack}/deploys"
-	const queue = history.StacksPath + "/{stack}/queue"
 	secrets, configs := since(apiversion.Version{Major: 1, Minor: 25}), since(apiversion.Version{Major: 1, Minor: 30})
 	return []dockerapi.Route{
 		{Method: post, Path: "/swarm/init", Handler: s.initSwarm},
@@ -94,15 +85,12 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: post, Path: "/services/create", Handler: s.withManager(createService)},
 		{Method: get, Path: "/services/{id}", Handler: s.withManager(inspectService)},
 		{Method: post, Path: "/services/{id}/update", Handler: s.withManager(updateService)},
-		{Method: get, Path: "/services/{id}/logs", Handler: s.logs(serviceOutput)},
 		{Method: remove, Path: "/services/{id}", Handler: s.withManager(removeService)},
 		{Method: get, Path: "/tasks", Handler: s.withManager(listTasks)},
 		{Method: get, Path: "/tasks/{id}", Handler: s.withManager(inspect(findShownTask, convert.Task))},
-		{Method: get, Path: "/tasks/{id}/logs", Handler: s.logs(taskOutput)},
 
-		{Method: get, Path: WatchPath, Handler: s.watch},
-		{Method: get, Path: LogsPath, Handler: s.mergedLogs},
-		{Method: get, Path: serviceimage.CheckPath, Handler: s.withManager(checkImage)},
+		{Method: get, Path: wire.WatchPath, Handler: s.watch},
+		{Method: get, Path: wire.ImageCheckPath, Handler: s.withManager(checkImage)},
 
 		{Method: get, Path: volumestatus.Path, Handler: s.withVolumes(listVolumes)},
 		{Method: get, Path: volumestatus.Path + "/{name:.*}", Handler: s.withVolumes(inspectVolume)},
@@ -110,14 +98,6 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: post, Path: volumestatus.Path + "/{name:.*}/cancel-move", Handler: s.withVolumes(cancelVolumeMove)},
 		{Method: post, Path: volumestatus.Path + "/{name:.*}/use", Handler: s.withVolumes(useVolume)},
 		{Method: post, Path: volumestatus.Path + "/{name:.*}/give-up", Handler: s.withVolumes(giveUpVolume)},
-
-		{Method: get, Path: deploys, Handler: s.withHistory((*stackHistory).list)},
-		{Method: post, Path: deploys, Handler: s.withHistory((*stackHistory).begin)},
-		{Method: get, Path: deploys + "/{id}", Handler: s.withHistory((*stackHistory).release)},
-		{Method: post, Path: deploys + "/{id}", Handler: s.withHistory((*stackHistory).end)},
-		{Method: post, Path: queue, Handler: s.withHistory((*stackHistory).enqueue)},
-		{Method: http.MethodPut, Path: queue + "/{id}", Handler: s.withHistory((*stackHistory).keepQueued)},
-		{Method: remove, Path: queue + "/{id}", Handler: s.withHistory((*stackHistory).dequeue)},
 
 		{Method: get, Path: users.Path, Handler: s.forAdmins(listUsers)},
 		{Method: post, Path: users.Path, Handler: s.forAdmins(s.addUser)},
@@ -146,7 +126,7 @@ func since(min apiversion.Version) func(dockerapi.Handler) dockerapi.Handler {
 
 // call is the context of one request to this node's manager.
 type call struct {
-	ctx     context.Context // has a timeout of controlTimeout
+	ctx     context.Context // has a timeout of managercall.Timeout
 	control swarmv1.ControlClient
 	ref     string // the object's ID or name in the path; may be empty
 	images  *serviceimage.Resolver
@@ -156,35 +136,10 @@ type call struct {
 // withManager returns a handler for requests that need a manager.
 func (s *Router) withManager(h managerHandler) dockerapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-		ctx, cancel := context.WithTimeout(r.Context(), controlTimeout)
-		defer cancel()
-		control, err := s.node.Control(ctx)
-		if err != nil {
-			return err
-		}
-		return dockerError(h(call{ctx, control, vars["id"], s.images, s.node}, w, r))
+		return managercall.Do(r.Context(), s.node, func(ctx context.Context, control swarmv1.ControlClient) error {
+			return h(call{ctx, control, vars["id"], s.images, s.node}, w, r)
+		})
 	}
-}
-
-// dockerError replaces the gRPC code Aborted by Unknown, as engines do: programs retry when
-// they find "code = Unknown desc = update out of sequence".
-func dockerError(err error) error {
-	if refused, ok := status.FromError(err); ok && refused.Code() == codes.Aborted {
-		return status.Error(codes.Unknown, refused.Message())
-	}
-	return err
-}
-
-// readBody decodes the request body into a value. An empty body leaves it unchanged.
-func readBody(r *http.Request, into any) error {
-	body, err := dockerapi.ReadJSON(r)
-	if err != nil || body == nil {
-		return err
-	}
-	if err := json.Unmarshal(body, into); err != nil {
-		return dockerapi.Invalid("invalid JSON: %v", err)
-	}
-	return nil
 }
 
 // versionOf returns the object version on which an update is based. The manager rejects

@@ -14,9 +14,9 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/dockerapi/routertest"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
-	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/node"
+	"github.com/skep/skep/internal/swarm/node/swarmtest"
 	"github.com/skep/skep/internal/testing/leaktest"
 )
 

@@ -10,15 +10,18 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/api/historyapi"
+	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 // resolveImage stores in a spec which image it means. old is the spec that the client has started from; it and
-// serviceID are empty for a new service. A slow registry may take longer than controlTimeout, so the caller
+// serviceID are empty for a new service. A slow registry may take longer than managercall.Timeout, so the caller
 // must go on with a renewed call.
 func (c call) resolveImage(r *http.Request, spec, old *swarmv1.ServiceSpec, serviceID string) (warnings []string, _ error) {
-	isRestored, err := c.restoreImage(r, spec)
+	isRestored, err := historyapi.RestoreImage(c.ctx, c.node, r, spec)
 	if err != nil || isRestored || c.images == nil {
 		return nil, err
 	}
@@ -29,7 +32,7 @@ func (c call) resolveImage(r *http.Request, spec, old *swarmv1.ServiceSpec, serv
 	return c.images.Resolve(r.Context(), serviceimage.Request{
 		Spec: spec, Old: old, ServiceID: serviceID, LookedUp: lookedUp, WantsDigest: wantsDigest,
 		MayBeNamed:      skipsLookup(r),
-		KeepsImage:      r.URL.Query().Get(serviceimage.KeepParameter) == "1",
+		KeepsImage:      r.URL.Query().Get(wire.KeepImageParameter) == "1",
 		HasRunningTasks: func() bool { return c.mayHaveRunningTasks(r, serviceID) },
 	}), nil
 }
@@ -46,7 +49,7 @@ func (c call) oldLeaderWarnings(old, spec *swarmv1.ServiceSpec) []string {
 	if !serviceimage.ChangesOnlyImage(old, spec) {
 		return nil
 	}
-	managers, err := c.managers()
+	managers, err := managercall.ListManagers(c.ctx, c.control)
 	if err != nil {
 		return []string{fmt.Sprintf("the service is stored, but the leader's release was not checked: %v", err)}
 	}
@@ -62,7 +65,7 @@ func (c call) oldLeaderWarnings(old, spec *swarmv1.ServiceSpec) []string {
 
 // renewed returns the call with a new timeout.
 func (c call) renewed(r *http.Request) (_ call, cancel context.CancelFunc) {
-	c.ctx, cancel = context.WithTimeout(r.Context(), controlTimeout)
+	c.ctx, cancel = context.WithTimeout(r.Context(), managercall.Timeout)
 	return c, cancel
 }
 

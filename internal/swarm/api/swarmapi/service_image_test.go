@@ -12,9 +12,9 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi/routertest"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
-	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/node/swarmtest"
 )
 
 // An older leader sees no difference between two specs that have the same name for different images.

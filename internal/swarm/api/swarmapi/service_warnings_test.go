@@ -8,7 +8,7 @@ import (
 	api "github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/api/users"
+	"github.com/skep/skep/internal/swarm/access/users"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 

@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/access/scope"
+	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
@@ -52,7 +53,7 @@ func readServiceSpec(r *http.Request, of api.ServiceSpec) (*requestSpec, error) 
 		// to 28 accept it in all API versions.
 		Networks []api.NetworkAttachmentConfig
 	}
-	if err := readBody(r, &body); err != nil {
+	if err := managercall.ReadBody(r, &body); err != nil {
 		return nil, err
 	}
 	v := dockerapi.VersionOf(r)
@@ -220,14 +221,11 @@ func (c call) checkManagersSupport(old, spec *swarmv1.ServiceSpec) error {
 	if len(required) == 0 {
 		return nil
 	}
-	managers, err := c.managers()
-	return cmp.Or(err, validate.ManagersMeet(slices.Values(managers), required))
-}
-
-func (c call) managers() ([]*swarmv1.Node, error) {
-	filters := &swarmv1.ListNodesRequest_Filters{Roles: []swarmv1.NodeRole{swarmv1.NodeRole_MANAGER}}
-	found, err := c.control.ListNodes(c.ctx, &swarmv1.ListNodesRequest{Filters: filters})
-	return found.GetNodes(), err
+	managers, err := managercall.ListManagers(c.ctx, c.control)
+	if err != nil {
+		return err
+	}
+	return validate.ManagersMeet(slices.Values(managers), required)
 }
 
 // specToContinue returns the spec that an update starts from, and that has its login to the registry: the

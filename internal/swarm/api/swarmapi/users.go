@@ -16,7 +16,8 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/api/users"
+	"github.com/skep/skep/internal/swarm/access/users"
+	"github.com/skep/skep/internal/swarm/api/managercall"
 )
 
 // forAdmins refuses other roles, whatever the table of routes says: a client that adds users can become an admin.
@@ -56,7 +57,7 @@ func listUsers(c call, w http.ResponseWriter, _ *http.Request) error {
 // issueCertificate handles the first of the two requests that users.Path describes.
 func (s *Router) issueCertificate(c call, w http.ResponseWriter, r *http.Request) error {
 	var req users.AddRequest
-	if err := readBody(r, &req); err != nil {
+	if err := managercall.ReadBody(r, &req); err != nil {
 		return err
 	}
 	req.Name = c.ref
@@ -112,7 +113,7 @@ func createUserCA(c call) (*users.CA, error) {
 
 func (s *Router) addUser(c call, w http.ResponseWriter, r *http.Request) error {
 	var req users.AddRequest
-	if err := readBody(r, &req); err != nil {
+	if err := managercall.ReadBody(r, &req); err != nil {
 		return err
 	}
 	dockerapi.Identify(c.ctx, "", req.Name) // the log would take a name with an @ for a login, and shorten it

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/api/swarmapi"
-	"github.com/skep/skep/internal/swarm/api/users"
+	"github.com/skep/skep/internal/swarm/access/users"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 // openForUsers returns the API server of a manager with both listeners for users.
@@ -36,7 +36,7 @@ func (d *harness) registry() *users.Registry {
 
 func TestUsers_showNeitherInWatchesNorWithTheKeyOfTheCA(t *testing.T) {
 	d := openForUsers(t)
-	watch := d.Do(t.Context(), http.MethodGet, swarmapi.WatchPath, http.NoBody)
+	watch := d.Do(t.Context(), http.MethodGet, wire.WatchPath, http.NoBody)
 	defer watch.Body.Close()
 
 	req := users.AddRequest{User: access.User{Name: "somebody", Role: access.Viewer}}

@@ -12,12 +12,13 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // volumeCall is one request about local volumes.
 type volumeCall struct {
-	*http.Request // its context has a timeout of controlTimeout
+	*http.Request // its context has a timeout of managercall.Timeout
 	leader        skepv1.VolumesClient
 	volume        string // the name in the path; may be empty
 }
@@ -25,7 +26,7 @@ type volumeCall struct {
 // withVolumes returns a handler that responds with the result of h as JSON, or with 204 if that is nil.
 func (s *Router) withVolumes(h func(volumeCall) (any, error)) dockerapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-		ctx, cancel := context.WithTimeout(r.Context(), controlTimeout)
+		ctx, cancel := context.WithTimeout(r.Context(), managercall.Timeout)
 		defer cancel()
 		leader, err := s.node.Volumes(ctx)
 		if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/dockerapi/routertest"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
-	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
+	"github.com/skep/skep/internal/swarm/node/swarmtest"
 )
 
 func TestVolumes_reachTheLeaderAndKeepTheKindsOfErrors(t *testing.T) {

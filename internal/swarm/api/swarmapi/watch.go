@@ -10,15 +10,21 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
-
-// WatchPath is the path of a stream with all objects of the swarm and their changes. It is an extension
-// of Docker's API, whose events do not cover tasks.
-const WatchPath = "/skep/watch"
 
 // leaderPollInterval is the interval between polls of the managers' status, which the watch does not
 // report.
 const leaderPollInterval = time.Second
+
+// allChanges selects all changes of a kind of object in a watch.
+const allChanges = swarmv1.WatchActionKind_WATCH_ACTION_CREATE | swarmv1.WatchActionKind_WATCH_ACTION_UPDATE | swarmv1.WatchActionKind_WATCH_ACTION_REMOVE
+
+// object is the part that all swarm objects have in common.
+type object interface {
+	GetId() string
+	GetMeta() *swarmv1.Meta
+}
 
 // watchedKinds are the kinds of objects in the stream.
 var watchedKinds = []string{"node", "service", "task", "network", "secret", "config"}
@@ -214,7 +220,7 @@ func (o *watchWriter) change(c *swarmv1.WatchMessage_Event) {
 	}
 	if c.GetAction() == swarmv1.WatchActionKind_WATCH_ACTION_REMOVE {
 		delete(o.managers, about.GetId())
-		o.line(watchLine{Removed: &removal{kind, about.GetId()}})
+		o.line(watchLine{Removed: &wire.Removal{Type: kind, ID: about.GetId()}})
 		return
 	}
 	if n, ok := about.(*swarmv1.Node); ok && n.GetRole() == swarmv1.NodeRole_MANAGER {

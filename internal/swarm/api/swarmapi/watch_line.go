@@ -4,33 +4,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/moby/moby/api/types/network"
 	api "github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
-// WatchLine is one line of a watch; one of its fields is set. Objects are those of Docker's API, without
-// what lists of many objects do not need: a swarm can have tens of thousands of tasks.
-// T is the type of a task: clients decode it as a whole task.
-type WatchLine[T any] struct {
-	Node     *api.Node        `json:",omitempty"`
-	Service  *api.Service     `json:",omitempty"`
-	Task     *T               `json:",omitempty"`
-	Network  *network.Network `json:",omitempty"`
-	Secret   *api.Secret      `json:",omitempty"`
-	Config   *api.Config      `json:",omitempty"`
-	Removed  *removal         `json:",omitempty"`
-	Complete bool             `json:",omitempty"`
-	// Stale becomes true when no leader answers, and false when one does again.
-	Stale *bool `json:",omitempty"`
-}
-
-type watchLine = WatchLine[watchedTask]
-
-type removal struct{ Type, ID string }
+type watchLine = wire.WatchLine[watchedTask]
 
 // watchedTask is the part of a task in Docker's API that says where it is, how it is, and what it takes.
 type watchedTask struct {

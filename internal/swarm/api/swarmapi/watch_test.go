@@ -10,9 +10,9 @@ import (
 	api "github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/api/swarmapi"
-	"github.com/skep/skep/internal/swarm/api/swarmapi/swarmtest"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/wire"
+	"github.com/skep/skep/internal/swarm/node/swarmtest"
 )
 
 // watched is a line of /skep/watch, as Docker's types read it.
@@ -62,7 +62,7 @@ func TestWatch_sendsAllObjectsAndThenChanges(t *testing.T) {
 		return nil
 	})
 
-	resp := d.Do(t.Context(), http.MethodGet, "/v1.41"+swarmapi.WatchPath, http.NoBody)
+	resp := d.Do(t.Context(), http.MethodGet, "/v1.41"+wire.WatchPath, http.NoBody)
 	defer resp.Body.Close()
 	var text strings.Builder
 	lines := json.NewDecoder(io.TeeReader(resp.Body, &text))
@@ -131,7 +131,7 @@ func TestWatch_sendsAllObjectsAndThenChanges(t *testing.T) {
 
 func TestWatch_saysWhenNoLeaderAnswers(t *testing.T) {
 	d := openWithSwarm(t)
-	resp := d.Do(t.Context(), http.MethodGet, swarmapi.WatchPath, http.NoBody)
+	resp := d.Do(t.Context(), http.MethodGet, wire.WatchPath, http.NoBody)
 	defer func() { _ = resp.Body.Close() }()
 	lines := json.NewDecoder(resp.Body)
 	for _, refusal := range []error{swarmtest.ErrNoManager, nil} {
@@ -149,5 +149,5 @@ func TestWatch_saysWhenNoLeaderAnswers(t *testing.T) {
 }
 
 func TestWatch_needsAManager(t *testing.T) {
-	open(t).Want("GET", swarmapi.WatchPath, nil, 503, message(swarmtest.ErrNoManager.Error()))
+	open(t).Want("GET", wire.WatchPath, nil, 503, message(swarmtest.ErrNoManager.Error()))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/model/resource"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 const privateName = resource.PrivatePrefix + "test"
@@ -132,7 +133,7 @@ func (s *privateSwarm) tryMounts(u *access.User) {
 
 // tryStreams reads the streams while the record changes, and then the past events.
 func (s *privateSwarm) tryStreams(u *access.User) {
-	for path, last := range map[string]string{swarmapi.WatchPath: "shop_watched", "/events": "shop_last"} {
+	for path, last := range map[string]string{wire.WatchPath: "shop_watched", "/events": "shop_last"} {
 		s.wantHidden(path, s.stream(u, path, last, func() {
 			s.write()
 			s.create("services", service(last))

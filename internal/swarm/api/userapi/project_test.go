@@ -23,7 +23,8 @@ func withPath(key, source string) string {
 }
 
 func TestProjectMounts_letADeployerReleaseAndRollBack(t *testing.T) {
-	m, spec := newManager(t), withPath("uploads", "/srv/shop/uploads")
+	m := newManager(t)
+	spec := withPath("uploads", "/srv/shop/uploads")
 	m.create("services", spec)
 	m.run("shop_web")
 	release := strings.Replace(spec, "busybox", "busybox:2", 1)
@@ -42,7 +43,8 @@ func TestProjectMounts_letADeployerReleaseAndRollBack(t *testing.T) {
 }
 
 func TestProjectMounts_cannotBeWidened(t *testing.T) {
-	m, spec := newManager(t), withPath("uploads", "/srv/shop/uploads")
+	m := newManager(t)
+	spec := withPath("uploads", "/srv/shop/uploads")
 	m.create("services", spec)
 	for _, c := range [][3]string{
 		{"uploads", "other", "type bind"},

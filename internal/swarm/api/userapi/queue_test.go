@@ -32,7 +32,9 @@ func (m *manager) wantAhead(ticket string, want int) {
 func TestQueue_keepsTheOrderOfArrivalInEachStack(t *testing.T) {
 	m := newHistoryManager(t)
 	m.must(nil, "POST /skep/stacks/bank/queue", "")
-	first, second, third := m.enqueue(), m.enqueue(), m.enqueue()
+	first := m.enqueue()
+	second := m.enqueue()
+	third := m.enqueue()
 	m.wantAhead(first, 0)
 	m.wantAhead(third, 2)
 	m.wantAhead(second, 1)
@@ -50,7 +52,8 @@ func TestQueue_dropsASilentClientButNotForAnOutageOfTheManagers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newHistoryManager(t)
 		m.engine.Close() // its listener would stop the virtual clock
-		first, second := m.enqueue(), m.enqueue()
+		first := m.enqueue()
+		second := m.enqueue()
 		time.Sleep(2 * history.TicketLease)
 		for range 4 {
 			m.wantAhead(second, 1)

@@ -8,13 +8,12 @@ import (
 
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/access/scope"
-	"github.com/skep/skep/internal/swarm/api/serviceimage"
-	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
+	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
 // route is a route that needs less than the role admin.
@@ -49,10 +48,10 @@ func (a *API) allowedRoutes() []route {
 	allow(reader, a.pass, get, "/services", "/tasks", "/nodes", "/services/{id}", "/tasks/{id}", "/nodes/{id}")
 	allow(reader, a.pass, get, "/_ping", "/version", access.SelfPath)
 	allow(reader, a.pass, head, "/_ping")
-	allow(viewer, a.pass, get, "/services/{id}/logs", "/tasks/{id}/logs", swarmapi.LogsPath, swarmapi.WatchPath)
+	allow(viewer, a.pass, get, "/services/{id}/logs", "/tasks/{id}/logs", wire.LogsPath, wire.WatchPath)
 	allow(viewer, a.pass, get, volumestatus.Path, volumestatus.Path+"/{name:.*}")
 	allow(deployer, a.pass, get, "/secrets", "/configs")
-	allow(deployer, a.pass, get, "/distribution/{name:.*}/json", serviceimage.CheckPath)
+	allow(deployer, a.pass, get, "/distribution/{name:.*}/json", wire.ImageCheckPath)
 	allow(deployer, a.pass, post, "/services/create", "/secrets/create", "/configs/create", "/auth")
 	allow(deployer, a.pass, post, "/services/{id}/update", "/secrets/{id}/update", "/configs/{id}/update")
 	allow(deployer, a.pass, post, "/secrets/{id}/compare")

@@ -8,6 +8,8 @@ import (
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/router"
 	"github.com/skep/skep/internal/swarm/api/drainapi"
+	"github.com/skep/skep/internal/swarm/api/historyapi"
+	"github.com/skep/skep/internal/swarm/api/logapi"
 	"github.com/skep/skep/internal/swarm/api/runapi"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/api/volumefiles"
@@ -75,6 +77,7 @@ POST /skep/volumes/{}/cancel-move
 POST /skep/volumes/{}/give-up
 POST /skep/volumes/{}/move
 POST /skep/volumes/{}/use
+POST /skep/volumes/{}/use-older
 GET /swarm
 POST /swarm/init
 POST /swarm/join
@@ -98,7 +101,15 @@ func TestRoutes_eachHasADecision(t *testing.T) {
 		allowed = append(allowed, r.method+" "+pattern.Replace(r.path))
 	}
 	denied := strings.Split(strings.TrimSpace(onlyAdmins), "\n")
-	for _, group := range append(router.All(&multiengine.Cluster{}), swarmapi.New(nil, nil), volumefiles.Router{}, drainapi.Router{}, runapi.Router{}) {
+	groups := append(router.All(&multiengine.Cluster{}),
+		swarmapi.New(nil, nil),
+		logapi.Router{},
+		historyapi.Router{},
+		volumefiles.Router{},
+		drainapi.Router{},
+		runapi.Router{},
+	)
+	for _, group := range groups {
 		for _, r := range group.Routes() {
 			route := r.Method + " " + pattern.Replace(r.Path)
 			served = append(served, route)

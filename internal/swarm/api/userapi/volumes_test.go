@@ -8,7 +8,8 @@ import (
 
 	"github.com/skep/skep/internal/swarm/access/scope"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
@@ -19,8 +20,8 @@ func TestEvents_haveTheDataOfTheUsersVolumes(t *testing.T) {
 		for _, name := range []string{"bank_data", "shop_data"} {
 			r := &localvolume.Record{Name: name, State: localvolume.Placed, Node: localvolume.Node{ID: "2"}}
 			err := errors.Join(
-				m.node.Store.Update(t.Context(), func(tx *store.Tx) error { return volumes.Put(tx, r) }),
-				m.node.Store.Update(t.Context(), func(tx *store.Tx) error { return volumes.GiveUp(tx, name, time.Now()) }),
+				m.node.Store.Update(t.Context(), func(tx *store.Tx) error { return records.Put(tx, r) }),
+				m.node.Store.Update(t.Context(), func(tx *store.Tx) error { return replacement.GiveUp(tx, name, time.Now()) }),
 			)
 			if err != nil {
 				t.Fatal(err)
@@ -47,10 +48,10 @@ func TestBackups_areOnlyOfVolumesThatADeployerMayMount(t *testing.T) {
 	m.volumes = []scope.Volume{{Name: "shop_disk", Options: map[string]string{"device": "/srv"}}}
 	err := m.node.Store.Update(t.Context(), func(tx *store.Tx) (err error) {
 		for _, name := range []string{"shop_data", "shop_shared", "bank_data"} {
-			err = errors.Join(err, volumes.Put(tx, &localvolume.Record{Name: name, State: localvolume.Placed, Token: "t"}))
+			err = errors.Join(err, records.Put(tx, &localvolume.Record{Name: name, State: localvolume.Placed, Token: "t"}))
 		}
 		tokens := map[string]string{"shop_shared": "t", "bank_data": "t"}
-		return errors.Join(err, volumes.PutStandby(tx, &localvolume.Standby{ID: "s", Tokens: tokens, Time: time.Now()}))
+		return errors.Join(err, records.PutStandby(tx, &localvolume.Standby{ID: "s", Tokens: tokens, Time: time.Now()}))
 	})
 	if err != nil {
 		t.Fatal(err)

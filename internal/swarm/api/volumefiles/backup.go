@@ -17,7 +17,8 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -37,15 +38,15 @@ func (s Router) export(w http.ResponseWriter, r *http.Request, vars map[string]s
 	}
 	anonymous := map[string]string{}
 	for name := range tokens {
-		if mount := anonymousMount(view, recordOf(view, name)); mount != "" {
+		if mount := anonymousMount(view, records.GetOrNew(view, name)); mount != "" {
 			anonymous[mount] = name
 		}
 	}
 	hasBegun := false
 	begin := func(export volumestatus.Export) io.Writer {
-		omitted := slices.DeleteFunc(volumes.GroupOf(view, volumes.Users(view), first).Records,
+		omitted := slices.DeleteFunc(datagroup.GroupOf(view, records.Users(view), first).Records,
 			func(r *localvolume.Record) bool { return r == first || r.Owner == "" || tokens[r.Name] != "" })
-		export.Node, export.Omitted, hasBegun = volumes.DescribeNode(view, first.Node), len(omitted), true
+		export.Node, export.Omitted, hasBegun = records.DescribeNode(view, first.Node), len(omitted), true
 		description, _ := json.Marshal(export) // it cannot fail
 		w.Header().Set(volumestatus.ExportHeader, string(description))
 		w.Header().Set("Content-Type", "application/x-tar")
@@ -100,7 +101,7 @@ func (s Router) copyOn(ctx context.Context, node, name string) (*store.View, *lo
 	if err != nil {
 		return nil, nil, err
 	}
-	n, err := volumes.FindNode(view, node)
+	n, err := records.FindNode(view, node)
 	return view, &localvolume.Record{Name: name, Node: localvolume.NodeOf(n)}, err
 }
 

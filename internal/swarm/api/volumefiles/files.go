@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -65,10 +66,10 @@ func (s Router) settledRecord(ctx context.Context, name string) (*store.View, *l
 	if err != nil {
 		return nil, nil, err
 	}
-	r := recordOf(view, name)
+	r := records.GetOrNew(view, name)
 	switch {
 	case r.Move != nil:
-		err = refuse(name, "it is being moved to %s; try again afterwards", r.Move.To)
+		err = refuse(name, "it is %s; try again afterwards", r.Move.Activity())
 	case r.State == localvolume.Missing, r.State == localvolume.Ambiguous, r.State == localvolume.Shared:
 		err = refuse(name, "its data is %s; see skep volume ls and skep doctor", r.State)
 	case r.Unverified:
@@ -141,15 +142,10 @@ func (s Router) recordHome(ctx context.Context, name, nodeID string) error {
 	if r.Node.ID != "" {
 		return refuse(name, "%s has become its home meanwhile; see skep volume ls, and try again", r.Node)
 	}
-	return s.use(ctx, name, nodeID)
-}
-
-func (s Router) use(ctx context.Context, name, nodeID string, with ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
 	leader, err := s.Node.Volumes(ctx)
-	if err == nil {
-		_, err = leader.Use(ctx, &skepv1.UseVolumeRequest{Volume: name, Node: nodeID, With: with})
+	if err != nil {
+		return err
 	}
+	_, err = leader.Use(ctx, &skepv1.UseVolumeRequest{Volume: name, Node: nodeID})
 	return err
 }

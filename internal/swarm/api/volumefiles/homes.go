@@ -7,16 +7,19 @@ import (
 	"slices"
 	"time"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/homeplan"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
+	"github.com/skep/skep/internal/swarm/model/forecast"
 )
 
 // planHomes answers a volumestatus.HomesRequest.
 func (s Router) planHomes(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
-	in, user := homeplan.Input{Stack: vars["stack"]}, access.UserOf(r.Context())
+	in := homeplan.Input{Stack: vars["stack"]}
+	user := access.UserOf(r.Context())
 	body, err := dockerapi.ReadJSON(r)
 	if err != nil {
 		return err
@@ -45,6 +48,30 @@ func (s Router) planHomes(w http.ResponseWriter, r *http.Request, vars map[strin
 	if len(names) > maxNames {
 		return dockerapi.Invalid("a stack can mount at most %d paths", maxNames)
 	}
-	in.Found, in.Preview = s.askAll(ctx, in.View, names...), s.Scheduler.Preview(in.View, time.Now())
+	in.Found = s.askAll(ctx, in.View, names...)
+	in.Preview = s.Scheduler.Preview(in.View, time.Now())
+	if state := s.Node.Store(); state != nil {
+		previews := s.Scheduler.WithUnreachable(s.unreachableManagers(ctx))
+		in.Forecast = func(planned []*swarmv1.Service, homes map[string]string) ([]*forecast.Stack, error) {
+			return previews.ForecastAfter(state, in.View, planned, homes, time.Now())
+		}
+	}
 	return dockerapi.WriteJSON(w, http.StatusOK, homeplan.Plan(in))
+}
+
+// unreachableManagers returns the IDs of the managers that the leader does not reach. Without an answer it returns none: no deploy
+// can begin then, and one that does asks for the forecast again at its end.
+func (s Router) unreachableManagers(ctx context.Context) (ids []string) {
+	control, err := s.Node.Control(ctx)
+	if err != nil {
+		return nil
+	}
+	managers := &swarmv1.ListNodesRequest_Filters{Roles: []swarmv1.NodeRole{swarmv1.NodeRole_MANAGER}}
+	listed, _ := control.ListNodes(ctx, &swarmv1.ListNodesRequest{Filters: managers})
+	for _, n := range listed.GetNodes() {
+		if n.GetManagerStatus().GetReachability() != swarmv1.RaftMemberStatus_REACHABLE {
+			ids = append(ids, n.GetId())
+		}
+	}
+	return ids
 }

@@ -15,7 +15,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -54,7 +54,7 @@ func (s Router) findPaths(w http.ResponseWriter, r *http.Request, _ map[string]s
 
 // movedFrom returns Found.MovedFrom. A directory that is still at its recorded path has not moved: name is a link to it.
 func (s Router) movedFrom(ctx context.Context, view *store.View, name string, f volumestatus.Found) string {
-	for _, r := range volumes.OtherPaths(view, name, f.Node.ID, f.Token) {
+	for _, r := range records.OtherPaths(view, name, f.Node.ID, f.Token) {
 		if former := s.ask(ctx, view.Nodes.Get(f.Node.ID), r.Name); former.Error == "" && former.Token != f.Token {
 			return r.Name
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
@@ -34,6 +35,8 @@ type Router struct {
 // Node is this node. Unless it is a manager, its methods return an error or nil.
 type Node interface {
 	CatchUp(context.Context) error
+	Control(context.Context) (swarmv1.ControlClient, error)
+	CurrentView(context.Context) (*store.View, error)
 	Store() *store.Store
 	Volumes(context.Context) (skepv1.VolumesClient, error)
 }
@@ -55,6 +58,7 @@ func (s Router) Routes() []dockerapi.Route {
 		{Method: http.MethodPost, Path: volumestatus.Path + "/{name:.*}" + volumestatus.ExportSuffix, Handler: s.export},
 		{Method: http.MethodPut, Path: volumestatus.Path + "/{name:.*}" + volumestatus.ImportSuffix, Handler: s.importTar},
 		{Method: http.MethodPost, Path: volumestatus.Path + "/{name:.*}" + volumestatus.FailoverSuffix, Handler: s.failOver},
+		{Method: http.MethodPost, Path: volumestatus.Path + "/{name:.*}" + volumestatus.UseOlderSuffix, Handler: s.useOlder},
 		{Method: http.MethodGet, Path: volumestatus.StackVolumesPath("{name}"), Handler: s.listStack},
 	}
 }

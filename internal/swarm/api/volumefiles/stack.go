@@ -1,10 +1,8 @@
 package volumefiles
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 
@@ -13,7 +11,9 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -26,7 +26,7 @@ func (s Router) listStack(w http.ResponseWriter, r *http.Request, vars map[strin
 	view, err := s.view(ctx)
 	var target *swarmv1.Node
 	if node := r.URL.Query().Get("node"); err == nil && node != "" {
-		target, err = volumes.FindNode(view, node)
+		target, err = records.FindNode(view, node)
 	}
 	if err != nil {
 		return err
@@ -42,29 +42,28 @@ func (s Router) listStack(w http.ResponseWriter, r *http.Request, vars map[strin
 // stackVolumes returns the data that the services of a stack need at a home, except for the data of other stacks that
 // they only read. target may be nil.
 func stackVolumes(view *store.View, stack string, target *swarmv1.Node, withUnused bool) (list []volumestatus.StackVolume) {
-	users := volumes.Users(view)
-	names := slices.Collect(maps.Keys(users))
-	for r := range volumes.All(view) {
+	users := records.Users(view)
+	var names []string
+	for _, item := range stackdata.OfStack(view, stack) {
+		if item.Place == stackdata.AtHome && item.NeedsHome {
+			names = append(names, item.Name)
+		}
+	}
+	for r := range records.All(view) {
 		isMountable := r.Target == "" || anonymousMount(view, r) != ""
-		if withUnused && r.Stack == stack && users[r.Name] == nil && isMountable {
+		isUnused := r.Stack == stack && users[r.Name] == nil && r.State != localvolume.Shared && !r.PerNode
+		if withUnused && isUnused && isMountable {
 			names = append(names, r.Name)
 		}
 	}
 	slices.Sort(names)
-	for _, name := range names {
-		r := recordOf(view, name)
-		isOwn := users[name] == nil || slices.ContainsFunc(users[name], func(u *volumes.User) bool {
-			isInStack := u.Service.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack] == stack
-			isForeign := !u.Mount.Writes && r.Owner != "" && r.Stack != stack
-			return isInStack && u.Mount.NeedsHome && !isForeign && r.SeparateCopy(u.Name()) == nil
-		})
-		if !isOwn || r.State == localvolume.Shared || r.PerNode {
-			continue
-		}
+	for _, name := range slices.Compact(names) {
+		r := records.GetOrNew(view, name)
 		v := volumestatus.StackVolume{Name: name, Mount: anonymousMount(view, r)}
 		v.Empty = !r.Created && !r.Unverified && r.State != localvolume.Ambiguous
 		if r.Node.ID != "" {
-			v.Home, v.Stays = volumes.DescribeNode(view, r.Node), whyStays(view, users, r, target)
+			v.Home = records.DescribeNode(view, r.Node)
+			v.Stays = whyStays(view, users, r, target)
 			v.Lost = r.State == localvolume.Missing || v.Home.Down || v.Home.Removed
 		}
 		if r.Move != nil {
@@ -73,11 +72,6 @@ func stackVolumes(view *store.View, stack string, target *swarmv1.Node, withUnus
 		list = append(list, v)
 	}
 	return list
-}
-
-// recordOf returns the record of a volume, or a new one.
-func recordOf(view *store.View, name string) *localvolume.Record {
-	return cmp.Or(volumes.Get(view, name), &localvolume.Record{Name: name, State: localvolume.New})
 }
 
 // anonymousMount returns StackVolume.Mount. It is empty unless a service has the volume as an anonymous one.
@@ -91,7 +85,7 @@ func anonymousMount(view *store.View, r *localvolume.Record) string {
 }
 
 // whyStays returns StackVolume.Stays.
-func whyStays(view *store.View, users map[string][]*volumes.User, r *localvolume.Record, target *swarmv1.Node) string {
+func whyStays(view *store.View, users map[string][]*records.User, r *localvolume.Record, target *swarmv1.Node) string {
 	if target == nil || target.GetId() == r.Node.ID {
 		return ""
 	}
@@ -100,7 +94,7 @@ func whyStays(view *store.View, users map[string][]*volumes.User, r *localvolume
 			return "each replica of " + u.Name() + " has its own data"
 		}
 	}
-	if err := volumes.GroupOf(view, users, r).CheckAllowed(target); err != nil {
+	if err := datagroup.GroupOf(view, users, r).CheckAllowed(target); err != nil {
 		return err.Error()
 	}
 	return ""

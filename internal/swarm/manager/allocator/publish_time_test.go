@@ -29,3 +29,31 @@ func TestAttach_givesAnEarlierTaskTheAddressesWithThePorts(t *testing.T) {
 		same(s.T, "annotations", task.GetServiceAnnotations(), bound.GetSpec().GetAnnotations())
 	})
 }
+
+// A restore can do this. It removes the allocated ports from the services that it changes.
+func TestRun_letsServicesExchangeTheirPortsInOneTransaction(t *testing.T) {
+	lead(t, func(s *swarm) {
+		publishing := func(name string, port uint32) *swarmv1.Service {
+			return web(name, []*swarmv1.PortConfig{{TargetPort: 80, PublishedPort: port}})
+		}
+		s.create(network("ingress", &swarmv1.NetworkSpec{Ingress: true}), publishing("web", 80), publishing("proxy", 8080))
+		exchanged := map[string]uint32{"web": 8080, "proxy": 80}
+		s.change(func(tx *store.Tx) error {
+			for name, port := range exchanged {
+				service := store.Copy(tx.Services.Get(name))
+				service.Spec = publishing(name, port).GetSpec()
+				service.Endpoint = &swarmv1.Endpoint{VirtualIps: service.GetEndpoint().GetVirtualIps()}
+				if err := tx.Update(service); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		for name, want := range exchanged {
+			got := s.store.View().Services.Get(name).GetEndpoint().GetPorts()
+			if len(got) != 1 || got[0].GetPublishedPort() != want {
+				s.Errorf("%s has %v, want port %d", name, got, want)
+			}
+		}
+	})
+}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -106,6 +108,9 @@ func (a *Allocator) onCommit(commit *store.Commit, todo *workQueue) {
 				if n := al.networks[v.GetNetworkId()]; n != nil && len(n.skep) > 0 {
 					todo.networks[n.id] = true // this may have been the last virtual address in its old part
 				}
+			}
+			if old, _ := e.Old.(*swarmv1.Service); old != nil && !proto.Equal(old.GetEndpoint(), o.GetEndpoint()) {
+				todo.retry() // it may have released a port
 			}
 			if !gone {
 				todo.services[o.GetId()] = true

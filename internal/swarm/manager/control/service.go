@@ -15,7 +15,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/dataspec"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -73,6 +73,24 @@ func runtime(spec *swarmv1.TaskSpec) string {
 }
 
 func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRequest) (*swarmv1.CreateServiceResponse, error) {
+	service, err := s.newService(req)
+	if err != nil {
+		return nil, err
+	}
+	err = s.update(ctx, func(tx *store.Tx) error {
+		if err := checkNotRestored(tx.View, service.GetSpec()); err != nil {
+			return err
+		}
+		return s.createService(tx, service)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &swarmv1.CreateServiceResponse{Service: service}, nil
+}
+
+// newService returns the service that a request asks for. It has the checks that need no transaction.
+func (s *Server) newService(req *swarmv1.CreateServiceRequest) (*swarmv1.Service, error) {
 	spec := req.GetSpec()
 	if err := cmp.Or(validate.Service(spec), validate.ServiceLabels(nil, spec), s.allowRunOptions(nil, spec)); err != nil {
 		return nil, err
@@ -95,25 +113,30 @@ func (s *Server) CreateService(ctx context.Context, req *swarmv1.CreateServiceRe
 	if needsNoAllocation(service) {
 		service.Endpoint = &swarmv1.Endpoint{Spec: service.GetSpec().GetEndpoint()}
 	}
-	err := s.update(ctx, func(tx *store.Tx) (err error) {
-		if service.Spec, err = volumes.Unpin(tx, s.volumes, service.GetSpec()); err != nil {
-			return err
-		}
-		if err := resolveNetworks(tx.View, service.GetSpec()); err != nil {
-			return err
-		}
-		if err := cmp.Or(checkDependencies(tx.View, service), s.checkPublishedPorts(tx.View, service.GetSpec())); err != nil {
-			return err
-		}
-		if err := cmp.Or(checkStartOrder(tx.View, nil, service), checkSupport(tx.View, nil, service)); err != nil {
-			return err
-		}
-		return create(tx, service, "name conflicts with an existing object: service", service.GetSpec().GetAnnotations().GetName())
-	})
-	if err != nil {
-		return nil, err
+	return service, nil
+}
+
+// createService stores the result of newService.
+func (s *Server) createService(tx *store.Tx, service *swarmv1.Service) (err error) {
+	if service.Spec, err = dataspec.Unpin(tx, s.volumes, service.GetSpec()); err != nil {
+		return err
 	}
-	return &swarmv1.CreateServiceResponse{Service: service}, nil
+	if err := resolveNetworks(tx.View, service.GetSpec()); err != nil {
+		return err
+	}
+	if err := checkDependencies(tx.View, service); err != nil {
+		return err
+	}
+	if err := s.checkPublishedPorts(tx.View, service.GetSpec()); err != nil {
+		return err
+	}
+	if err := checkStartOrder(tx.View, nil, service); err != nil {
+		return err
+	}
+	if err := checkSupport(tx.View, nil, service); err != nil {
+		return err
+	}
+	return create(tx, service, "name conflicts with an existing object: service", service.GetSpec().GetAnnotations().GetName())
 }
 
 // RemoveService removes the service and its one-offs. Their tasks keep their addresses and ports until they have
@@ -128,7 +151,10 @@ func (s *Server) RemoveService(ctx context.Context, req *swarmv1.RemoveServiceRe
 		stack = service.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]
 		oneOffs := tx.Services.OneOffsOf(service.GetSpec().GetAnnotations().GetName())
 		if req.GetKeepRun() {
-			if err := cmp.Or(checkNoRun(tx.View, service), checkNoRun(tx.View, oneOffs...)); err != nil {
+			if err := checkNoRun(tx.View, service); err != nil {
+				return err
+			}
+			if err := checkNoRun(tx.View, oneOffs...); err != nil {
 				return err
 			}
 		}

@@ -14,7 +14,9 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/failover"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -68,7 +70,10 @@ func checkSupport(view *store.View, old, service *swarmv1.Service) error {
 	if err := validate.ManagersMeet(view.Nodes.All(), validate.NewRequirements(old.GetSpec(), service.GetSpec())); err != nil {
 		return err
 	}
-	if err := cmp.Or(CheckFences(view, service, view.Services.Unordered()), CheckLeaseNodes(view, service)); err != nil {
+	if err := CheckFences(view, service, view.Services.Unordered()); err != nil {
+		return unmet("%v", err)
+	}
+	if err := CheckLeaseNodes(view, service); err != nil {
 		return unmet("%v", err)
 	}
 	return nil
@@ -147,28 +152,36 @@ func notFound(kind string, names []string) error {
 // CheckFences returns an error if s, alone or with one of the others, would give data that fails over by itself a writer
 // that cannot be fenced. A service whose stored version has that fault already stays updatable.
 func CheckFences(view *store.View, s *swarmv1.Service, others iter.Seq[*swarmv1.Service]) error {
-	if !failsOver(s) && volumes.WhyUnfenceable(view, s.GetSpec().GetTask(), s.GetSpec().GetAnnotations()) == "" {
+	if !failsOver(s) && failover.WhyUnfenceable(view, s.GetSpec().GetTask(), s.GetSpec().GetAnnotations()) == "" {
 		return nil
 	}
 	if stored := view.Services.Get(s.GetId()); stored != s && CheckFences(view, stored, view.Services.Unordered()) != nil {
 		return nil
 	}
-	err := checkFence(view, s, s)
+	if err := checkFence(view, s, s); err != nil {
+		return err
+	}
 	for other := range others {
-		if other.GetId() != s.GetId() {
-			err = cmp.Or(err, checkFence(view, s, other), checkFence(view, other, s))
+		if other.GetId() == s.GetId() {
+			continue
+		}
+		if err := checkFence(view, s, other); err != nil {
+			return err
+		}
+		if err := checkFence(view, other, s); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 func checkFence(view *store.View, owner, writer *swarmv1.Service) error {
-	why := volumes.WhyUnfenceable(view, writer.GetSpec().GetTask(), writer.GetSpec().GetAnnotations())
+	why := failover.WhyUnfenceable(view, writer.GetSpec().GetTask(), writer.GetSpec().GetAnnotations())
 	if why == "" || !failsOver(owner) {
 		return nil
 	}
 	for _, m := range localvolume.MountsOfSlot(owner, localvolume.FirstSlot(owner)) {
-		r := volumes.Get(view, m.Name)
+		r := records.Get(view, m.Name)
 		isCopied := (m.WritesAtHome() || m.IsDataPath) && (r == nil || r.State != localvolume.Shared)
 		writes := func(w localvolume.Mount) bool { return w.Writes && w.Name == m.Name }
 		if isCopied && slices.ContainsFunc(localvolume.MountsOfSlot(writer, localvolume.FirstSlot(writer)), writes) {
@@ -179,10 +192,12 @@ func checkFence(view *store.View, owner, writer *swarmv1.Service) error {
 	return nil
 }
 
-// CheckLeaseNodes returns an error if s newly asks for an automatic failover, and a node cannot take part in that: a
-// manager, one with its data or its standby, or one of nodeIDs.
+// CheckLeaseNodes returns an error if s newly asks for an automatic failover, or for another wait, and a node cannot take
+// part in that: a manager, one with its data or its standby, or one of nodeIDs.
 func CheckLeaseNodes(view *store.View, s *swarmv1.Service, nodeIDs ...string) error {
-	if !failsOver(s) || failsOver(view.Services.Get(s.GetId())) {
+	old := view.Services.Get(s.GetId())
+	length := datagroup.LeaseLength(s)
+	if !failsOver(s) || failsOver(old) && (length == 0 || length == datagroup.LeaseLength(old)) {
 		return nil
 	}
 	mounts := localvolume.MountsOfSlot(s, localvolume.FirstSlot(s))
@@ -190,14 +205,14 @@ func CheckLeaseNodes(view *store.View, s *swarmv1.Service, nodeIDs ...string) er
 		mounts = append(mounts, localvolume.MountsOfSlot(s, t.GetSlot())...)
 	}
 	for _, m := range mounts {
-		if r := volumes.Get(view, m.Name); r != nil {
+		if r := records.Get(view, m.Name); r != nil {
 			nodeIDs = append(nodeIDs, r.Node.ID)
 		}
-		if standby := volumes.StandbyOf(view, m.Name); standby != nil {
+		if standby := records.StandbyOf(view, m.Name); standby != nil {
 			nodeIDs = append(nodeIDs, standby.Node.ID)
 		}
 	}
-	return volumes.CheckLeaseSupport(view, nodeIDs...)
+	return datagroup.CheckLeaseSupport(view, length, nodeIDs...)
 }
 
 func failsOver(s *swarmv1.Service) bool { return skeplabel.FailsOver(s.GetSpec().GetAnnotations()) }

@@ -18,7 +18,8 @@ func checkNoRun(view *store.View, services ...*swarmv1.Service) error {
 		for t := range view.Tasks.ByService(s.GetId()) {
 			isBlocked := t.GetStatus().GetState() < swarmv1.TaskState_STARTING && t.GetStatus().GetErr() != ""
 			waits := isBlocked || t.GetDesiredState() <= swarmv1.TaskState_READY
-			name, node := s.GetSpec().GetAnnotations().GetName(), view.Nodes.Get(t.GetNodeId())
+			name := s.GetSpec().GetAnnotations().GetName()
+			node := view.Nodes.Get(t.GetNodeId())
 			switch {
 			case !tasks.IsJob(s), !tasks.Kept(t), tasks.Ended(t), waits:
 			case node == nil || !tasks.NodeDown(node):

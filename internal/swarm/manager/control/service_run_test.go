@@ -12,8 +12,15 @@ import (
 )
 
 func TestKeepRun_refusesOnlyWhatWouldEndARun(t *testing.T) {
-	const running, complete, ready = swarmv1.TaskState_RUNNING, swarmv1.TaskState_COMPLETE, swarmv1.TaskState_READY
-	const ok, refused = codes.OK, codes.AlreadyExists
+	const (
+		running  = swarmv1.TaskState_RUNNING
+		complete = swarmv1.TaskState_COMPLETE
+		ready    = swarmv1.TaskState_READY
+	)
+	const (
+		ok      = codes.OK
+		refused = codes.AlreadyExists
+	)
 	for _, c := range []struct {
 		schedule       string
 		state, desired swarmv1.TaskState
@@ -46,8 +53,10 @@ func TestKeepRun_waitsForASilentNodeUntilItIsDrained(t *testing.T) {
 		swarmv1.NodeSpec_ACTIVE: codes.AlreadyExists, swarmv1.NodeSpec_DRAIN: codes.OK,
 	} {
 		s := newSwarm(t)
-		job, silent := s.service(t, scheduledSpec("")), node("silent", swarmv1.NodeRole_WORKER)
-		silent.Spec.Availability, silent.Status = availability, &swarmv1.NodeStatus{State: swarmv1.NodeStatus_DOWN}
+		job := s.service(t, scheduledSpec(""))
+		silent := node("silent", swarmv1.NodeRole_WORKER)
+		silent.Spec.Availability = availability
+		silent.Status = &swarmv1.NodeStatus{State: swarmv1.NodeStatus_DOWN}
 		run := task("a", job, 0, "silent", swarmv1.TaskState_RUNNING, swarmv1.TaskState_SHUTDOWN)
 		extension.SetNotes(run, extension.TaskNotes{StopDeferred: true})
 		s.add(t, silent, run)

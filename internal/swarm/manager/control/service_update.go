@@ -12,7 +12,8 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/dataspec"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -34,66 +35,82 @@ func (s *Server) UpdateService(ctx context.Context, req *swarmv1.UpdateServiceRe
 		if err != nil {
 			return err
 		}
-		if err := cmp.Or(refuseOneOff(old.GetSpec()), refuseOneOff(req.GetSpec())); err != nil {
+		if err := checkNotRestored(tx.View, old.GetSpec(), req.GetSpec()); err != nil {
 			return err
 		}
-		if req.GetDropPreviousSpec() {
-			old = withoutPrevious(old)
-		}
-		service = store.Copy(old)
-		switch req.GetRollback() {
-		case swarmv1.UpdateServiceRequest_NONE:
-			err = s.replaceSpec(tx, service, req.GetSpec())
-		case swarmv1.UpdateServiceRequest_PREVIOUS:
-			err = rollBack(tx.View, service)
-		default:
-			err = invalid("unknown kind of rollback: %d", req.GetRollback())
-		}
-		if err != nil {
-			return err
-		}
-		if err := s.allowRunOptions(old.GetSpec(), service.GetSpec()); err != nil {
-			return err
-		}
-		s.preventForbiddenRollback(service)
-		outdateStaleTasks(tx.View, old, service)
-		service.Deployment = startorder.NewDeployment(service, req.GetDeploymentId(), time.Now())
-		if err := cmp.Or(checkDependencies(tx.View, service), checkStartOrder(tx.View, old, service)); err != nil {
-			return err
-		}
-		if err := checkSupport(tx.View, old, service); err != nil {
-			return err
-		}
-		if err := s.checkChangedPorts(tx.View, old.GetSpec(), service.GetSpec()); err != nil {
-			return err
-		}
-		if tasks.IsJob(service) {
-			service.UpdateStatus = nil // jobs run again instead of being updated
-			isRollback := req.GetRollback() == swarmv1.UpdateServiceRequest_PREVIOUS
-			service.JobStatus = nextJobStatus(tx.View, old, service.GetSpec(), isRollback)
-		}
-		if req.GetKeepRun() && mayEndRun(old, service) {
-			if err := checkNoRun(tx.View, old); err != nil {
-				return err
-			}
-		}
-		if needsNoAllocation(service) {
-			service.Endpoint = &swarmv1.Endpoint{Spec: service.GetSpec().GetEndpoint()}
-		}
-		if localvolume.KeepsAnonymous(service) && !localvolume.KeepsAnonymous(old) {
-			if err := volumes.AdoptAll(tx, service); err != nil {
-				return err
-			}
-		}
-		for _, v := range req.GetAnonymousVolumes() {
-			volumes.SetAnonymous(service, v.GetReplica(), v.GetTarget(), v.GetName())
-		}
-		return tx.Update(service)
+		service, err = s.updateService(tx, old, req)
+		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &swarmv1.UpdateServiceResponse{Service: service}, nil
+}
+
+// updateService stores the next version of a service, and returns it.
+func (s *Server) updateService(tx *store.Tx, old *swarmv1.Service, req *swarmv1.UpdateServiceRequest) (*swarmv1.Service, error) {
+	if err := refuseOneOff(old.GetSpec()); err != nil {
+		return nil, err
+	}
+	if err := refuseOneOff(req.GetSpec()); err != nil {
+		return nil, err
+	}
+	if req.GetDropPreviousSpec() {
+		old = withoutPrevious(old)
+	}
+	service := store.Copy(old)
+	var err error
+	switch req.GetRollback() {
+	case swarmv1.UpdateServiceRequest_NONE:
+		err = s.replaceSpec(tx, service, req.GetSpec())
+	case swarmv1.UpdateServiceRequest_PREVIOUS:
+		err = rollBack(tx.View, service)
+	default:
+		err = invalid("unknown kind of rollback: %d", req.GetRollback())
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := s.allowRunOptions(old.GetSpec(), service.GetSpec()); err != nil {
+		return nil, err
+	}
+	s.preventForbiddenRollback(service)
+	outdateStaleTasks(tx.View, old, service)
+	service.Deployment = startorder.NewDeployment(service, req.GetDeploymentId(), time.Now())
+	if err := checkDependencies(tx.View, service); err != nil {
+		return nil, err
+	}
+	if err := checkStartOrder(tx.View, old, service); err != nil {
+		return nil, err
+	}
+	if err := checkSupport(tx.View, old, service); err != nil {
+		return nil, err
+	}
+	if err := s.checkChangedPorts(tx.View, old.GetSpec(), service.GetSpec()); err != nil {
+		return nil, err
+	}
+	if tasks.IsJob(service) {
+		service.UpdateStatus = nil // jobs run again instead of being updated
+		isRollback := req.GetRollback() == swarmv1.UpdateServiceRequest_PREVIOUS
+		service.JobStatus = nextJobStatus(tx.View, old, service.GetSpec(), isRollback)
+	}
+	if req.GetKeepRun() && mayEndRun(old, service) {
+		if err := checkNoRun(tx.View, old); err != nil {
+			return nil, err
+		}
+	}
+	if needsNoAllocation(service) {
+		service.Endpoint = &swarmv1.Endpoint{Spec: service.GetSpec().GetEndpoint()}
+	}
+	if localvolume.KeepsAnonymous(service) && !localvolume.KeepsAnonymous(old) {
+		if err := tasksite.AdoptAll(tx, service); err != nil {
+			return nil, err
+		}
+	}
+	for _, v := range req.GetAnonymousVolumes() {
+		tasksite.SetAnonymous(service, v.GetReplica(), v.GetTarget(), v.GetName())
+	}
+	return service, tx.Update(service)
 }
 
 // preventForbiddenRollback drops the previous spec if an automatic rollback to it would bring back an option of
@@ -145,9 +162,12 @@ func (s *Server) replaceSpec(tx *store.Tx, service *swarmv1.Service, spec *swarm
 		return err
 	}
 	// Drop a pin at once. If the leader dropped it later, the client would see a concurrent change, and fail.
-	spec, err := volumes.Unpin(tx, s.volumes, copySpec(spec))
+	spec, err := dataspec.Unpin(tx, s.volumes, copySpec(spec))
+	if err != nil {
+		return err
+	}
 	view := tx.View
-	if err := cmp.Or(err, resolveNetworks(view, spec)); err != nil {
+	if err := resolveNetworks(view, spec); err != nil {
 		return err
 	}
 	keepDataPaths(spec.GetAnnotations().GetLabels(), service.GetSpec().GetAnnotations().GetLabels())
@@ -200,7 +220,7 @@ func keepResolvedImage(spec, old *swarmv1.ServiceSpec) {
 	}
 }
 
-// rollBack swaps the current and the previous spec, apart from what volumes.RolledBack keeps.
+// rollBack swaps the current and the previous spec, apart from what dataspec.RolledBack keeps.
 func rollBack(view *store.View, service *swarmv1.Service) error {
 	if service.GetPreviousSpec() == nil {
 		return unmet("service %s does not have a previous spec", service.GetId())
@@ -208,7 +228,7 @@ func rollBack(view *store.View, service *swarmv1.Service) error {
 	if err := checkPreviousNetworks(view, service); err != nil {
 		return err
 	}
-	spec, version := volumes.RolledBack(view, service)
+	spec, version := dataspec.RolledBack(view, service)
 	service.Spec, service.PreviousSpec = spec, service.GetSpec()
 	service.SpecVersion, service.PreviousSpecVersion = version, service.GetSpecVersion()
 	service.UpdateStatus = &swarmv1.UpdateStatus{

@@ -6,7 +6,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -41,7 +41,7 @@ func (s *Server) ListTasks(ctx context.Context, req *swarmv1.ListTasksRequest) (
 			anyOf(f.GetDesiredStates(), t.GetDesiredState()) &&
 			anyOf(f.GetRuntimes(), runtime(t.GetSpec())) &&
 			matches(f, t.GetId(), annotations) &&
-			(!f.GetWaitsForVolume() || volumes.Waits(t)) &&
+			(!f.GetWaitsForVolume() || records.Waits(t)) &&
 			(!f.GetUpToDate() || upToDate(t))
 	})}, nil
 }
@@ -50,7 +50,7 @@ func (s *Server) ListTasks(ctx context.Context, req *swarmv1.ListTasksRequest) (
 func taskCandidates(view *store.View, f *swarmv1.ListTasksRequest_Filters) iter.Seq[*swarmv1.Task] {
 	switch {
 	case f.GetWaitsForVolume():
-		return volumes.Waiting(view)
+		return records.Waiting(view)
 	case len(f.GetIdPrefixes()) > 0:
 		return each(f.GetIdPrefixes(), view.Tasks.Prefix)
 	case len(f.GetNodeIds()) > 0:

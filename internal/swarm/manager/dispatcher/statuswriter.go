@@ -17,7 +17,7 @@ import (
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -185,7 +185,7 @@ func applyStatus(tx *store.Tx, taskID string, s *swarmv1.TaskStatus) error {
 	t.Status = s
 	if stored := keeperOf(tx.View, t, s); stored != nil {
 		service := store.Copy(stored)
-		err := volumes.Adopt(tx, service, t)
+		err := tasksite.Adopt(tx, service, t)
 		if err == nil && !slices.Equal(service.GetAnonymousVolumes(), stored.GetAnonymousVolumes()) {
 			err = tx.Update(service)
 		}

@@ -8,7 +8,10 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -67,7 +70,7 @@ func Losses(ctx context.Context, v *store.View, engines localvolume.Engines, nod
 			continue
 		}
 		for _, m := range localvolume.MountsOf(s, t) {
-			if _, hasHome := volumes.RecordFor(v, m); hasHome || !m.Writes {
+			if _, hasHome := records.RecordFor(v, m); hasHome || !m.Writes {
 				continue
 			}
 			if found, err := engines.Inspect(ctx, nodeID, m.Name); err != nil || found.KeepsData {
@@ -80,18 +83,18 @@ func Losses(ctx context.Context, v *store.View, engines localvolume.Engines, nod
 	return risks
 }
 
-// Immovable returns Status.Immovable.
+// Immovable returns drainstatus.Status.Immovable.
 func Immovable(
 	ctx context.Context, v *store.View, settings localvolume.Settings, engines localvolume.Engines, nodeID string,
 ) (reasons []string) {
-	users, checked := volumes.Users(v), map[string]bool{}
+	users, checked := records.Users(v), map[string]bool{}
 	for _, t := range Replicas(v, nodeID) {
-		for _, name := range volumes.SiteOf(v, settings, t).Volumes {
+		for _, name := range tasksite.SiteOf(v, settings, t).Volumes {
 			if checked[name] || !tasks.Wanted(t) {
 				continue
 			}
 			checked[name] = true
-			group, err := volumes.NewGroup(v, users, name)
+			group, err := datagroup.NewGroup(v, users, name)
 			if err == nil {
 				err = checkGroup(ctx, v, group, settings.MoveLimit, engines, checked)
 			}
@@ -106,7 +109,7 @@ func Immovable(
 
 // checkGroup returns why a drain would not move a group. It adds the volumes that the answer covers to checked.
 func checkGroup(
-	ctx context.Context, v *store.View, g *volumes.Group, limit int64, engines localvolume.Engines, checked map[string]bool,
+	ctx context.Context, v *store.View, g *datagroup.Group, limit int64, engines localvolume.Engines, checked map[string]bool,
 ) error {
 	targets, err := g.Targets(false, nil, nil)
 	if err != nil {
@@ -129,7 +132,7 @@ func checkGroup(
 		case usage.Immovable != "":
 			return errors.New(usage.Immovable)
 		case size > limit || limit == 0:
-			return fmt.Errorf("%w; run skep volume move %s NODE first", volumes.OverLimit(g.Records, limit), g.Records[0].Name)
+			return fmt.Errorf("%w; run skep volume move %s NODE first", replacement.OverLimit(g.Records, limit), g.Records[0].Name)
 		}
 	}
 	return nil

@@ -12,33 +12,12 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/drainstatus"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
-
-// Path is the route of drains. A GET of Path/ID returns the Status of a node. A POST of Path drains the node that
-// gets the request, because its machine shuts down.
-const Path = "/skep/drain"
-
-// Status describes the drain of a node, in sentences for users.
-type Status struct {
-	// Drained is set if the node's availability is drain.
-	Drained bool
-	// Risks has the harm that a user may accept, and Immovable the data that a drain could not move. What needs
-	// the node's answers about its data is there only on request.
-	Risks, Immovable []string
-	// Effects says what a drain would do with each task of the node. It comes with the risks that need a request, and
-	// describes a drain with --keep-data unless Immovable was requested too. Older managers leave it out.
-	Effects []string
-	// Moving has all that is under way.
-	Moving []string
-	// Blocked has the replicas with data that was to move, and does not.
-	Blocked []string
-	// Left has notes for the end, such as the replicas that wait for the node's return and the data that stays on it.
-	Left []string
-}
 
 // Replicas returns the tasks of replicated services and jobs on a node that have not ended.
 func Replicas(v *store.View, nodeID string) []*swarmv1.Task {
@@ -57,13 +36,13 @@ func occupants(v *store.View, nodeID string) []*swarmv1.Task {
 // any. The other replicas can only stop.
 func HasMovingReplicas(v *store.View, n *swarmv1.Node) bool {
 	return slices.ContainsFunc(Replicas(v, n.GetId()), func(t *swarmv1.Task) bool {
-		next := replacement(v, t)
+		next := successorOf(v, t)
 		return !startorder.Stranded(v, next) || isBlocked(n, next)
 	})
 }
 
-// replacement returns the newest task in the slot of a replica, or nil if that is t itself.
-func replacement(v *store.View, t *swarmv1.Task) (next *swarmv1.Task) {
+// successorOf returns the newest task in the slot of a replica, or nil if that is t itself.
+func successorOf(v *store.View, t *swarmv1.Task) (next *swarmv1.Task) {
 	for other := range v.Tasks.BySlot(t.GetServiceId(), t.GetSlot()) {
 		if other.GetMeta().GetCreatedAt().AsTime().After(cmp.Or(next, t).GetMeta().GetCreatedAt().AsTime()) {
 			next = other
@@ -73,19 +52,19 @@ func replacement(v *store.View, t *swarmv1.Task) (next *swarmv1.Task) {
 }
 
 // Progress returns the status of a node, without the results of Quorum, Losses, Immovable and Effects.
-func Progress(v *store.View, n *swarmv1.Node, now time.Time) *Status {
-	s := &Status{Drained: n.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN}
+func Progress(v *store.View, n *swarmv1.Node, now time.Time) *drainstatus.Status {
+	s := &drainstatus.Status{Drained: n.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN}
 	replicas := Replicas(v, n.GetId())
 	for t := range v.Tasks.All() {
 		// An update may have created the replacement before the drain began.
 		notes := extension.NotesOf(t)
 		isAwaited := slices.Contains(replicas, v.Tasks.Get(cmp.Or(notes.Succeeds, notes.Replaces)))
-		if (isAwaited || notes.DrainedNode == n.GetId()) && t.GetNodeId() != n.GetId() && replacement(v, t) == nil {
-			s.addReplacement(v, n, t, now)
+		if (isAwaited || notes.DrainedNode == n.GetId()) && t.GetNodeId() != n.GetId() && successorOf(v, t) == nil {
+			addReplacement(s, v, n, t, now)
 		}
 	}
 	for _, t := range replicas {
-		switch next := replacement(v, t); {
+		switch next := successorOf(v, t); {
 		case !tasks.Wanted(t):
 			s.Moving = append(s.Moving, nameOf(t)+" stops")
 		case tasks.EndedItself(next):
@@ -107,12 +86,12 @@ func Progress(v *store.View, n *swarmv1.Node, now time.Time) *Status {
 			s.Left = append(s.Left, fmt.Sprintf("manager %s is drained too; keep most managers on", localvolume.NodeOf(other)))
 		}
 	}
-	s.addData(v, n)
+	addData(s, v, n)
 	return s
 }
 
 // addData describes the data that moves from or to a node, and that which stays.
-func (s *Status) addData(v *store.View, n *swarmv1.Node) {
+func addData(s *drainstatus.Status, v *store.View, n *swarmv1.Node) {
 	var staying []string
 	for t := range v.Tasks.ByNode(n.GetId()) {
 		service := v.Services.Get(t.GetServiceId())
@@ -122,7 +101,7 @@ func (s *Status) addData(v *store.View, n *swarmv1.Node) {
 			}
 		}
 	}
-	for r := range volumes.All(v) {
+	for r := range records.All(v) {
 		switch {
 		case r.Move != nil && (r.Node.ID == n.GetId() || r.Move.To.ID == n.GetId()):
 			tenths := min(10, 10*r.Move.Copied/max(r.Move.Size, 1))
@@ -145,7 +124,7 @@ const (
 )
 
 // addReplacement describes a task that replaces a replica of node n.
-func (s *Status) addReplacement(v *store.View, n *swarmv1.Node, t *swarmv1.Task, now time.Time) {
+func addReplacement(s *drainstatus.Status, v *store.View, n *swarmv1.Node, t *swarmv1.Task, now time.Time) {
 	status, name := t.GetStatus(), nameOf(t)
 	withError := strings.TrimSuffix(": "+status.GetErr(), ": ")
 	age := now.Sub(status.GetAppliedAt().AsTime()).Abs()

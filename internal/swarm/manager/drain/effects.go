@@ -6,7 +6,8 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -19,14 +20,15 @@ func Effects(
 ) []string {
 	effects := []string{} // clients take null for the answer of an older manager
 	// As in the scheduler, the tasks with volumes get their places first.
-	withVolumes := slices.DeleteFunc(occupants(v, nodeID), func(t *swarmv1.Task) bool { return !volumes.HasSite(t) })
-	for _, t := range slices.Concat(withVolumes, slices.DeleteFunc(occupants(v, nodeID), volumes.HasSite)) {
-		s, site := v.Services.Get(t.GetServiceId()), volumes.SiteOf(v, settings, t)
+	withVolumes := slices.DeleteFunc(occupants(v, nodeID), func(t *swarmv1.Task) bool { return !records.HasSite(t) })
+	for _, t := range slices.Concat(withVolumes, slices.DeleteFunc(occupants(v, nodeID), records.HasSite)) {
+		s := v.Services.Get(t.GetServiceId())
+		site := tasksite.SiteOf(v, settings, t)
 		data := strings.Join(site.Volumes, ", ")
 		switch {
 		case tasks.IsGlobal(s):
 			effects = append(effects, t.GetServiceAnnotations().GetName()+" is global, and its task stops last")
-		case !tasks.Wanted(t), tasks.Occupies(replacement(v, t)), skeplabel.IsOneOff(s), neverRestarts(s):
+		case !tasks.Wanted(t), tasks.Occupies(successorOf(v, t)), skeplabel.IsOneOff(s), neverRestarts(s):
 			effects = append(effects, nameOf(t)+" stops")
 		case site.Required && keepData:
 			effects = append(effects, nameOf(t)+" stops, and waits for the node with its data: "+data)
@@ -45,7 +47,7 @@ func Effects(
 // leftBehind returns the end of a sentence with the local volumes that t writes to, or "". Losses covers directories.
 func leftBehind(v *store.View, s *swarmv1.Service, t *swarmv1.Task) (text string) {
 	for _, m := range localvolume.MountsOf(s, t) {
-		r := volumes.Get(v, m.Name)
+		r := records.Get(v, m.Name)
 		isShared := r != nil && r.State == localvolume.Shared
 		if m.Writes && !isShared && !localvolume.IsDirectory(m.Name) {
 			text += ", without its data in " + m.Name

@@ -36,7 +36,8 @@ func (s *Set) Lacks(g *Group, nodeID string) (all []fit.Lack) {
 	}
 	unconstrained := *g
 	unconstrained.constraints = constraint.Set{}
-	switch why, platform := unconstrained.check(n.object), n.object.GetDescription().GetPlatform(); why {
+	platform := n.object.GetDescription().GetPlatform()
+	switch why := unconstrained.check(n.object); why {
 	case plugins:
 		addIf(true, fit.Other, "the "+g.MissingPlugin(n.object), "not installed")
 	case platforms:

@@ -6,7 +6,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -17,12 +17,12 @@ import (
 func constraintsFor(v *store.View, s *swarmv1.Service) ([]string, error) {
 	hasHome := false
 	for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
-		r, tracked := volumes.RecordFor(v, m)
+		r, tracked := records.RecordFor(v, m)
 		if tracked && tasks.IsGlobal(s) || r != nil && r.SeparateCopy(nameOf(s)) != nil {
 			return nil, refuse("%s uses its own copy of %s, and not one with a home; use docker exec", nameOf(s), m.Name)
 		}
 		if r != nil && r.State == localvolume.Placed {
-			if err := checkNode(v.Nodes.Get(volumes.Successor(v, r.Node.ID))); err != nil {
+			if err := checkNode(v.Nodes.Get(records.Successor(v, r.Node.ID))); err != nil {
 				return nil, err
 			}
 		}
@@ -42,7 +42,7 @@ func nodeOfFirstReplica(v *store.View, s *swarmv1.Service) string {
 	var last *swarmv1.Task
 	for t := range v.Tasks.ByService(s.GetId()) {
 		isNewer := t.GetMeta().GetCreatedAt().AsTime().After(last.GetMeta().GetCreatedAt().AsTime())
-		if t.GetSlot() <= localvolume.FirstSlot(s) && volumes.HasStarted(t) && isNewer {
+		if t.GetSlot() <= localvolume.FirstSlot(s) && records.HasStarted(t) && isNewer {
 			last = t
 		}
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/dataspec"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 )
 
 // Orchestrator reconciles all services.
@@ -140,8 +141,8 @@ func (o *Orchestrator) commonInput(view *store.View, q *workqueue) reconciler.In
 	}
 	return reconciler.Input{
 		Cluster: view.Cluster(), Nodes: nodes, Runs: q.runs, Confirmed: o.confirmed,
-		Displaced:        func(t *swarmv1.Task) bool { return volumes.Displaced(view, t) },
-		RolledBack:       func(s *swarmv1.Service) (*swarmv1.ServiceSpec, *swarmv1.Version) { return volumes.RolledBack(view, s) },
+		Displaced:        func(t *swarmv1.Task) bool { return tasksite.Displaced(view, t) },
+		RolledBack:       func(s *swarmv1.Service) (*swarmv1.ServiceSpec, *swarmv1.Version) { return dataspec.RolledBack(view, s) },
 		RollbackObstacle: func(s *swarmv1.Service) string { return rollbackObstacle(view, s) },
 	}
 }

@@ -10,7 +10,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -228,12 +228,12 @@ func (q *workqueue) onVolumeEvent(v *store.View, old, r *localvolume.Record, now
 	if move.Phase != localvolume.Stopping && old.State == r.State && old.Node.ID == r.Node.ID {
 		return
 	}
-	for _, u := range volumes.Users(v)[r.Name] {
+	for _, u := range records.Users(v)[r.Name] {
 		q.enqueue(u.Service.GetId(), now)
 	}
 	// Tasks with an old spec may mount the volume although their service no longer does.
 	for _, nodeID := range []string{old.Node.ID, move.To.ID} {
-		for _, t := range volumes.Occupants(v, nodeID, r.Name) {
+		for _, t := range records.Occupants(v, nodeID, r.Name) {
 			q.enqueue(t.GetServiceId(), now)
 		}
 	}

@@ -17,6 +17,9 @@
 // A task with local volumes goes to the node with their data (package volumes). A replica that uses the network of its
 // machine stays there (machine.go). The new data of a stack gets one home (home.go).
 //
+// Nodes keep the room that failovers would need (spare.go). After the loss of a machine, the replicas that a stack cannot do
+// without get their room first (recovery.go). forecast.go runs that code ahead of time, for the loss of each machine.
+//
 // A round (plan.go) has these steps:
 //
 //  1. Evict tasks from nodes that no longer meet the service's constraints, or that are overcommitted (evict.go).

@@ -8,7 +8,8 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -35,7 +36,7 @@ type homePlan struct {
 	// recorded has the IDs of the present homes, by stack. A planned home may yet change, as with a new leader.
 	recorded map[string][]string
 	// replicas has the replicas of each bundle that do not run at its home in their present version.
-	replicas map[*volumes.Bundle][]replica
+	replicas map[*datagroup.Bundle][]replica
 	// unstarted has those of the replicas that have no room on any node yet.
 	unstarted []replica
 }
@@ -43,7 +44,7 @@ type homePlan struct {
 // replica is a slot that must run at the home of a bundle. Its group has one made-up task.
 type replica struct {
 	*group
-	bundle *volumes.Bundle
+	bundle *datagroup.Bundle
 }
 
 // Homes returns the ID of a node for each name in the first slots of planned that needs a home and has none, or else a
@@ -57,8 +58,9 @@ type replica struct {
 func (p Preview) Homes(
 	planned []*swarmv1.Service, fixed map[string]string, allows func(name string, n *swarmv1.Node) bool,
 ) (homes, problems map[string]string) {
-	plan := p.cs.planHomes(p.round, volumes.Bundles(p.round.view, planned, fixed, allows))
-	homes, problems = map[string]string{}, map[string]string{}
+	plan := p.cs.planHomes(p.round, datagroup.Bundles(p.round.view, planned, fixed, allows))
+	homes = map[string]string{}
+	problems = map[string]string{}
 	for _, s := range planned {
 		for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
 			if problem := plan.problems[m.Name]; problem != "" {
@@ -74,16 +76,16 @@ func (p Preview) Homes(
 // homePlanOf returns the plan of a round, which it makes on first use.
 func (cs *clusterState) homePlanOf(r *round) *homePlan {
 	if r.homePlan == nil {
-		r.homePlan = cs.planHomes(r, volumes.Bundles(r.view, nil, nil, nil))
+		r.homePlan = cs.planHomes(r, datagroup.Bundles(r.view, nil, nil, nil))
 	}
 	return r.homePlan
 }
 
 // planHomes gives each bundle a home. It leaves the reservations on the nodes as they were.
-func (cs *clusterState) planHomes(r *round, bundles []*volumes.Bundle) *homePlan {
+func (cs *clusterState) planHomes(r *round, bundles []*datagroup.Bundle) *homePlan {
 	p := &homePlan{
 		cs: cs, round: r, homes: map[string]string{}, problems: map[string]string{}, recorded: map[string][]string{},
-		stacks: map[string]map[string]int{}, replicas: map[*volumes.Bundle][]replica{},
+		stacks: map[string]map[string]int{}, replicas: map[*datagroup.Bundle][]replica{},
 	}
 	for _, b := range bundles {
 		for _, t := range p.addReplicas(b) {
@@ -93,13 +95,13 @@ func (cs *clusterState) planHomes(r *round, bundles []*volumes.Bundle) *homePlan
 		}
 	}
 	// Bundles with few choices come first, so that the others do not take their room. Those with a home have none.
-	choices := map[*volumes.Bundle]int{}
+	choices := map[*datagroup.Bundle]int{}
 	for _, b := range bundles {
 		for _, n := range b.Candidates {
 			choices[b] += oneIf(b.Home == "" && p.misfits(n, b) == 0)
 		}
 	}
-	slices.SortStableFunc(bundles, func(a, b *volumes.Bundle) int { return choices[a] - choices[b] })
+	slices.SortStableFunc(bundles, func(a, b *datagroup.Bundle) int { return choices[a] - choices[b] })
 	for i, b := range bundles {
 		p.recorded[b.Stack] = append(p.recorded[b.Stack], b.Home)
 		if b.Home == "" {
@@ -108,7 +110,8 @@ func (cs *clusterState) planHomes(r *round, bundles []*volumes.Bundle) *homePlan
 		problem, undo := p.reserve(b.Home, b)
 		defer undo()
 		for _, name := range b.New {
-			p.homes[name], p.problems[name] = b.Home, problem
+			p.homes[name] = b.Home
+			p.problems[name] = problem
 		}
 		if p.stacks[b.Home] == nil {
 			p.stacks[b.Home] = map[string]int{}
@@ -119,7 +122,7 @@ func (cs *clusterState) planHomes(r *round, bundles []*volumes.Bundle) *homePlan
 }
 
 // addReplicas finds the replicas that need room at the home of b. It returns the tasks that they will replace.
-func (p *homePlan) addReplicas(b *volumes.Bundle) (replaced []*swarmv1.Task) {
+func (p *homePlan) addReplicas(b *datagroup.Bundle) (replaced []*swarmv1.Task) {
 	view := p.round.view
 	for s, slot := range b.Slots {
 		placed := slices.DeleteFunc(slices.Collect(view.Tasks.BySlot(s.GetId(), slot)),
@@ -131,8 +134,9 @@ func (p *homePlan) addReplicas(b *volumes.Bundle) (replaced []*swarmv1.Task) {
 		t := tasks.New(view.Cluster(), s, slot, "", p.round.now)
 		next := replica{&group{tasks: []*swarmv1.Task{t}}, b}
 		next.requirements = nodeset.NewGroup(t, tasks.NetworkDrivers(t, s, view.Networks.Find), p.cs.strategy)
-		next.site = &volumes.Site{}
-		p.replicas[b], replaced = append(p.replicas[b], next), append(replaced, placed...)
+		next.site = &tasksite.Site{}
+		p.replicas[b] = append(p.replicas[b], next)
+		replaced = append(replaced, placed...)
 		if len(placed) == 0 && competes(t) {
 			p.unstarted = append(p.unstarted, next)
 		}
@@ -141,12 +145,13 @@ func (p *homePlan) addReplicas(b *volumes.Bundle) (replaced []*swarmv1.Task) {
 }
 
 // bestNode returns the ID of the best candidate of b, or "". open has b and the bundles that get their homes after it.
-func (p *homePlan) bestNode(b *volumes.Bundle, open []*volumes.Bundle) (best string) {
-	ofStack := slices.DeleteFunc(slices.Clone(open), func(other *volumes.Bundle) bool { return other.Stack != b.Stack })
+func (p *homePlan) bestNode(b *datagroup.Bundle, open []*datagroup.Bundle) (best string) {
+	ofStack := slices.DeleteFunc(slices.Clone(open), func(other *datagroup.Bundle) bool { return other.Stack != b.Stack })
 	var bestRank []int
 	for _, n := range b.Candidates {
 		if rank := p.rank(n, b, ofStack); best == "" || slices.Compare(rank, bestRank) < 0 {
-			best, bestRank = n.GetId(), rank
+			best = n.GetId()
+			bestRank = rank
 		}
 	}
 	return best
@@ -154,7 +159,7 @@ func (p *homePlan) bestNode(b *volumes.Bundle, open []*volumes.Bundle) (best str
 
 // rank returns the drawbacks of a node as the home of b, the gravest first. ofStack has the stack's bundles
 // without a home.
-func (p *homePlan) rank(n *swarmv1.Node, b *volumes.Bundle, ofStack []*volumes.Bundle) []int {
+func (p *homePlan) rank(n *swarmv1.Node, b *datagroup.Bundle, ofStack []*datagroup.Bundle) []int {
 	var unable, addresses, unwanted, failing int
 	id := n.GetId()
 	for _, r := range p.replicas[b] {
@@ -168,24 +173,29 @@ func (p *homePlan) rank(n *swarmv1.Node, b *volumes.Bundle, ofStack []*volumes.B
 		addresses += oneIf(p.cs.machineOf(p.round.view, r.group) == id)
 		failing += oneIf(p.cs.nodes.KeepsFailing(r.requirements, id, p.round.now))
 	}
+	distance := slices.Index(b.Preferred, id)
+	if distance < 0 {
+		distance = len(b.Preferred)
+	}
 	if b.Stack == "" {
-		return []int{unable, p.misfits(n, b), -addresses, oneIf(hasFullDisk(n)), p.stacks[id][""], len(p.stacks[id])}
+		return []int{unable, p.misfits(n, b), distance, -addresses, oneIf(hasFullDisk(n)), p.stacks[id][""] + b.Coming[id], len(p.stacks[id])}
 	}
 	return []int{
 		unable,                   // replicas that could never run there
 		p.misfits(n, b),          // no room for all of them now
+		distance,                 // where the data of an import or a restore is, or was
 		-addresses,               // replicas that clients reach at this machine
 		-p.stacks[id][b.Stack],   // other data of the stack
 		unwanted,                 // the plan of an older skep deploy
 		failing,                  // repeated failures before the data was created
 		p.misfits(n, ofStack...), // data of the stack that would need another home
 		oneIf(hasFullDisk(n)),
-		len(p.stacks[id]) - min(1, p.stacks[id][""]), // other stacks
+		len(p.stacks[id]) - min(1, p.stacks[id][""]) + b.Coming[id], // other stacks
 	}
 }
 
 // misfits returns how many of some bundles are left over if a node takes them in their order.
-func (p *homePlan) misfits(n *swarmv1.Node, bundles ...*volumes.Bundle) (count int) {
+func (p *homePlan) misfits(n *swarmv1.Node, bundles ...*datagroup.Bundle) (count int) {
 	for _, b := range bundles {
 		problem, undo := p.reserve(n.GetId(), b)
 		defer undo()
@@ -195,8 +205,9 @@ func (p *homePlan) misfits(n *swarmv1.Node, bundles ...*volumes.Bundle) (count i
 }
 
 // reserve takes room on a node for those replicas of b that fit, until undo is called. problem is empty if all fit.
-func (p *homePlan) reserve(nodeID string, b *volumes.Bundle) (problem string, undo func()) {
-	n, undo := p.round.view.Nodes.Get(nodeID), func() {}
+func (p *homePlan) reserve(nodeID string, b *datagroup.Bundle) (problem string, undo func()) {
+	n := p.round.view.Nodes.Get(nodeID)
+	undo = func() {}
 	if !slices.Contains(b.Candidates, n) {
 		problem = "no node can take " + words.List(b.New) + " together with the other data of its services"
 	}
@@ -205,8 +216,11 @@ func (p *homePlan) reserve(nodeID string, b *volumes.Bundle) (problem string, un
 		if earlier := undo; fits {
 			undo = func() { p.cs.nodes.Undo(r.requirements, at); earlier() }
 		} else if problem == "" {
-			problem = fmt.Sprintf("no node can run all services that need %s; the best one, %s, cannot run %s (%s)",
-				words.List(b.New), localvolume.NodeOf(n), r.first().GetServiceAnnotations().GetName(),
+			format := "no node can run all services that need %s; the best one, %s, cannot run %s (%s)"
+			if len(b.Candidates) == 1 && p.round.view.Nodes.Len() > 1 {
+				format = "%s can only go to %s, which cannot run %s (%s)"
+			}
+			problem = fmt.Sprintf(format, words.List(b.New), localvolume.NodeOf(n), r.first().GetServiceAnnotations().GetName(),
 				p.cs.nodes.ExplainOn(r.requirements, nodeID).Reason())
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -21,7 +21,8 @@ import (
 // constraints, labels, "port", or sources of mounts, which may end in ":ro".
 func member(text string) *swarmv1.Service {
 	fields := strings.Fields(text)
-	container, mode := &swarmv1.ContainerSpec{}, &swarmv1.ReplicatedService{Replicas: 1}
+	container := &swarmv1.ContainerSpec{}
+	mode := &swarmv1.ReplicatedService{Replicas: 1}
 	labels := map[string]string{swarmv1.LabelStack: "shop", skeplabel.Compose: "true"}
 	spec := &swarmv1.ServiceSpec{
 		Annotations: &swarmv1.Annotations{Name: fields[0], Labels: labels},
@@ -62,7 +63,7 @@ func members(text string) (all []*swarmv1.Service) {
 }
 
 func (s *swarm) record(r *localvolume.Record) {
-	s.do(func(tx *store.Tx) error { return volumes.Put(tx, r) })
+	s.do(func(tx *store.Tx) error { return records.Put(tx, r) })
 }
 
 // hold creates services without tasks.
@@ -81,7 +82,7 @@ func (s *swarm) release(services ...*swarmv1.Service) *store.View {
 			t.Id = fmt.Sprint(service.GetId(), ".", slot+1)
 			all = append(all, t)
 			for _, m := range localvolume.MountsOf(service, t) {
-				if volumes.Get(s.View(), m.Name) == nil {
+				if records.Get(s.View(), m.Name) == nil {
 					s.record(&localvolume.Record{Name: m.Name, State: localvolume.New})
 				}
 			}
@@ -126,7 +127,8 @@ func TestHomes_comeTrueInAnyOrderOfStarts(t *testing.T) {
 	} {
 		for _, order := range []string{"together", "forward", "backward"} {
 			t.Run(c.name+"/"+order, func(t *testing.T) {
-				s, stack := threeNodes(t), members(c.stack)
+				s := threeNodes(t)
+				stack := members(c.stack)
 				homes, problems := preview(s.deploy(c.before)).Homes(stack, nil, nil)
 				if pairs(homes) != c.want || len(problems) > 0 {
 					t.Errorf("the plan has %v and %v, want %s", homes, problems, c.want)
@@ -143,7 +145,7 @@ func TestHomes_comeTrueInAnyOrderOfStarts(t *testing.T) {
 					s.release(part...)
 				}
 				for name := range maps.Keys(homes) {
-					homes[name] = volumes.Get(s.View(), name).Node.ID
+					homes[name] = records.Get(s.View(), name).Node.ID
 				}
 				if pairs(homes) != c.want {
 					t.Errorf("the homes are %v, want %s", homes, c.want)
@@ -207,7 +209,7 @@ func TestRun_aTaskHasNoTokenForAPathThatNoServiceWrites(t *testing.T) {
 	if got := pairs(maps.Collect(extension.NotesOf(v.Tasks.Get("web.1")).Homes.All)); got != "/dist: /uploads:t" {
 		t.Errorf("the tokens are %s", got)
 	}
-	if r, _ := volumes.RecordFor(v, localvolume.Mount{Name: "/dist"}); r == nil {
+	if r, _ := records.RecordFor(v, localvolume.Mount{Name: "/dist"}); r == nil {
 		t.Error("other mounts of /dist do not follow its record")
 	}
 }

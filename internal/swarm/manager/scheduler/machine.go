@@ -6,7 +6,8 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -45,10 +46,10 @@ func (cs *clusterState) machineOf(view *store.View, g *group) string {
 	}
 	last := view.Tasks.Get(replacedBy(t))
 	if last == nil {
-		last = volumes.LastStarted(view, t, "")
+		last = records.LastStarted(view, t, "")
 	}
 	id := last.GetNodeId()
-	if !cs.usesNodeAddress(last) || !g.site.Allows(id) || !volumes.MayUse(view, t, id) {
+	if !cs.usesNodeAddress(last) || !g.site.Allows(id) || !tasksite.MayUse(view, t, id) {
 		return ""
 	}
 	for other := range view.Tasks.ByNode(id) {
@@ -62,7 +63,8 @@ func (cs *clusterState) machineOf(view *store.View, g *group) string {
 // explainOnlyNode returns why the task of g does not fit on the only node that will do. advice follows the node's
 // name, and has %s for that name.
 func (cs *clusterState) explainOnlyNode(g *group, n *swarmv1.Node, advice string) extension.Wait {
-	refusal, name := cs.nodes.ExplainOn(g.requirements, n.GetId()), localvolume.NodeOf(n)
+	refusal := cs.nodes.ExplainOn(g.requirements, n.GetId())
+	name := localvolume.NodeOf(n)
 	details := fmt.Sprintf("%s on %s, "+advice, refusal.Reason(), name, name)
 	return extension.NoNodeWait(details, n.GetId(), refusal.Wait().Cause.GetRefusals()...)
 }

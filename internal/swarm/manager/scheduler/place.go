@@ -23,9 +23,9 @@ func (cs *clusterState) placeTasks(r *round, selected func(*group) bool) {
 		switch {
 		case !selected(g):
 		case g.key.successor != "":
-			cs.placeSuccessor(r, g)
+			cs.withOwnRoom(r, g, func() { cs.placeSuccessor(r, g) })
 		default:
-			cs.placeGroup(r, g)
+			cs.withOwnRoom(r, g, func() { cs.placeGroup(r, g) })
 		}
 	}
 }
@@ -85,7 +85,7 @@ func (cs *clusterState) placeWithoutVolumes(r *round, g *group) {
 		g.refusal, g.nodeChanges = cs.explain(g), 0
 	}
 	g.noNodeFits, g.networkError = true, nil
-	r.reportFrom(g, rest, g.refusal.Wait(), g.refusal.Matches)
+	r.reportFrom(g, rest, waitOf(g, g.refusal), g.refusal.Matches)
 }
 
 // changedFor returns the IDs of the changed nodes that matter to g.
@@ -108,18 +108,26 @@ func (r *round) changedFor(g *group) []string {
 // reserve reserves resources for up to count tasks of g: on their preassigned node, or else on the best nodes in
 // among. An empty among means all nodes.
 func (cs *clusterState) reserve(r *round, g *group, count int, among ...string) (places []nodeset.Placement) {
-	if g.key.node == "" && len(among) != 1 && competes(g.first()) {
-		places = cs.reserveAroundHomes(r, g, count, among)
+	if g.key.node == "" {
+		return cs.reserveAroundSpare(r, g, count, among)
 	}
-	if g.key.node == "" && len(places) < count {
-		return append(places, cs.nodes.Place(g.requirements, count-len(places), r.now, among...)...)
-	}
-	for range count - len(places) {
+	for range count {
 		at, ok := cs.nodes.PlaceOn(g.requirements, g.key.node)
 		if !ok {
 			break
 		}
 		places = append(places, at)
+	}
+	return places
+}
+
+// reserveAnywhere is reserve for tasks without a preassigned node.
+func (cs *clusterState) reserveAnywhere(r *round, g *group, count int, among []string) (places []nodeset.Placement) {
+	if len(among) != 1 && competes(g.first()) {
+		places = cs.reserveAroundHomes(r, g, count, among)
+	}
+	if len(places) < count {
+		places = append(places, cs.nodes.Place(g.requirements, count-len(places), r.now, among...)...)
 	}
 	return places
 }
@@ -136,6 +144,9 @@ func (cs *clusterState) reserveAmong(r *round, g *group, count int, among []stri
 func (cs *clusterState) explain(g *group) nodeset.Refusal {
 	if g.key.node != "" {
 		return cs.nodes.ExplainOn(g.requirements, g.key.node)
+	}
+	if g.keptOut != nil {
+		return *g.keptOut
 	}
 	return cs.nodes.Explain(g.requirements)
 }

@@ -9,6 +9,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
@@ -34,6 +35,12 @@ type round struct {
 
 	// homePlan is nil until homePlanOf is called.
 	homePlan *homePlan
+	// recovery is nil if no waiting task competes for room.
+	recovery *recovery
+	// leaseClaims is nil until claims is called, and spare is valid once hasSpare is set.
+	leaseClaims []*datagroup.Claim
+	spare       []spareRoom
+	hasSpare    bool
 	// placed has the slots with local volumes that have got a node in this round.
 	placed map[slotKey]bool
 	// stranded has the groups that placeTasks leaves to planVolumeMoves.
@@ -65,6 +72,7 @@ type statusUpdate struct {
 func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 	r := cs.beginRound(view, now)
 	cs.planEvictions(r)
+	cs.keepRecoveryRoom(r)
 
 	// Tasks and volumes that need certain nodes come first, before other tasks fill those nodes.
 	cs.placeTasks(r, pinnedGroups)
@@ -80,6 +88,7 @@ func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 	if len(r.updates) == 0 {
 		cs.planTaskMoves(r)
 	}
+	cs.releaseRecovery(r.recovery)
 	return r
 }
 

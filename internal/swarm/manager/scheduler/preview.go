@@ -9,7 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -25,7 +25,8 @@ type Preview struct {
 // Preview returns a Preview of a view. The Scheduler need not run, and needs no Store or Network.
 func (s *Scheduler) Preview(view *store.View, now time.Time) Preview {
 	cs := newClusterState(view, s.strategy, now)
-	cs.volumeSettings, cs.confirmed = s.volumes, s.confirmed
+	cs.volumeSettings = s.volumes
+	cs.confirmed = s.confirmed
 	held, _ := s.others.Held()
 	cs.setNonTaskClaims(held)
 	return Preview{cs, cs.beginRound(view, now)}
@@ -35,7 +36,7 @@ func (s *Scheduler) Preview(view *store.View, now time.Time) Preview {
 func (p Preview) groupOf(s *swarmv1.Service, t *swarmv1.Task) *group {
 	g := &group{key: p.cs.keyOf(t), tasks: []*swarmv1.Task{t}}
 	g.requirements, _ = p.cs.requirementsOf(p.round.view, t)
-	g.site = new(volumes.SiteFor(p.round.view, p.cs.volumeSettings, s, t))
+	g.site = new(tasksite.SiteFor(p.round.view, p.cs.volumeSettings, s, t))
 	g.site.Unknown = false // the nodes are asked for a new volume only when its task exists
 	return g
 }
@@ -46,7 +47,8 @@ func (p Preview) Fit(s *swarmv1.Service, t *swarmv1.Task) (all []fit.Node) {
 	if !needsNode(t) {
 		return nil
 	}
-	g, nodes := p.groupOf(s, t), p.cs.nodes
+	g := p.groupOf(s, t)
+	nodes := p.cs.nodes
 	p.cs.withoutPredecessor(g, func() {
 		defer nodes.Undo(g.requirements, p.cs.reserveForFirstReplica(p.round, g)...)
 		for n := range p.round.view.Nodes.All() {
@@ -59,6 +61,9 @@ func (p Preview) Fit(s *swarmv1.Service, t *swarmv1.Task) (all []fit.Node) {
 				places := p.cs.reserve(p.round, g, fit.MaxRoom, id)
 				nodes.Undo(g.requirements, places...)
 				node.Room = len(places)
+				if len(places) == 0 {
+					node.Lacks = []fit.Lack{{Kind: fit.Other, Needs: "room that no failover needs", Has: "none"}}
+				}
 			}
 			all = append(all, node)
 		}
@@ -77,7 +82,9 @@ func (p Preview) FitAnother(s *swarmv1.Service) []fit.Node {
 // siteLacks describes why reserveAtSite would not choose a node, even if the task of g fits there.
 func (p Preview) siteLacks(g *group, nodeID string) []fit.Lack {
 	lack := func(needs, has string) []fit.Lack { return []fit.Lack{{Kind: fit.Other, Needs: needs, Has: has}} }
-	switch site, machine := g.site, p.cs.machineOf(p.round.view, g); {
+	site := g.site
+	machine := p.cs.machineOf(p.round.view, g)
+	switch {
 	case machine != "" && machine != nodeID:
 		return lack("the address at which clients reach it", "it is that of "+p.nameOf(machine))
 	case site.Wait.Text != "":
@@ -133,7 +140,8 @@ func (p Preview) Relocate(t *swarmv1.Task) bool {
 // placeAgain reserves a node for a copy of t with the given spec, and reports whether there is one. Neither data nor
 // an address binds the copy to the node drained, which may be "".
 func (p Preview) placeAgain(t *swarmv1.Task, spec *swarmv1.TaskSpec, drained string) bool {
-	s, next := p.round.view.Services.Get(t.GetServiceId()), store.Copy(t)
+	s := p.round.view.Services.Get(t.GetServiceId())
+	next := store.Copy(t)
 	next.Spec = spec
 	if !tasks.IsGlobal(s) {
 		next.NodeId = ""

@@ -12,7 +12,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/fit"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -41,7 +41,7 @@ func wantFit(t *testing.T, nodes []fit.Node, want ...string) {
 func (s *swarm) createDatabase(gigabytes int64) {
 	s.do(func(tx *store.Tx) error {
 		home := localvolume.Node{ID: "a", Hostname: "a"}
-		return volumes.Put(tx, &localvolume.Record{Name: "data", State: localvolume.Placed, Node: home, Owner: "db"})
+		return records.Put(tx, &localvolume.Record{Name: "data", State: localvolume.Placed, Node: home, Owner: "db"})
 	})
 	spec := mounting("data", "")
 	spec.Resources = reserving(gigabytes).GetResources()

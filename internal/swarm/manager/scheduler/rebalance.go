@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -86,7 +85,8 @@ func (cs *clusterState) spreadReplicas(r *round, s *swarmv1.Service) (again bool
 			break
 		}
 		cs.nodes.Release(t.GetNodeId(), nodeset.AllocationOf(t))
-		better := cs.nodes.Place(requirements, 1, r.now, targets...)
+		var better []nodeset.Placement
+		cs.besideSpare(r, func() { better = cs.nodes.Place(requirements, 1, r.now, targets...) })
 		if len(better) == 1 && cs.nodes.IsMoreEven(requirements, t.GetNodeId(), better[0].Node.GetId()) {
 			r.moves = append(r.moves, move{t, better[0].Node.GetId()})
 			placed = append(placed, better...)
@@ -113,7 +113,7 @@ func movableTasks(view *store.View, s *swarmv1.Service, now time.Time) (running 
 	for t := range view.Tasks.ByService(s.GetId()) {
 		switch {
 		case !tasks.Wanted(t) && (!tasks.Occupies(t) || tasks.NodeDown(view.Nodes.Get(t.GetNodeId()))):
-		case !tasks.Serves(t) && !neverListens(t, now):
+		case !tasks.Serves(t) && !tasks.NeverListens(t, now):
 			return nil, true
 		case hasData(t):
 			return nil, false
@@ -160,13 +160,6 @@ func (cs *clusterState) targetsAfterFailures(
 		}
 	}
 	return targets, true
-}
-
-// neverListens reports whether a task has run for long without opening its ports, as a worker does whose image
-// exposes the port of a web server.
-func neverListens(t *swarmv1.Task, now time.Time) bool {
-	since := cmp.Or(t.GetStatus().GetAppliedAt(), t.GetStatus().GetTimestamp()).AsTime()
-	return tasks.Running(t) && tasks.Wanted(t) && now.Sub(since) > extension.MinReadyTimeout
 }
 
 // currentRequirements returns the requirements of a task with the service's current spec. A running task may have

@@ -31,7 +31,8 @@ func (cs *clusterState) awaitedReports(view *store.View) map[string]extension.Wa
 	}
 	reasons := make(map[string]extension.Wait)
 	for _, t := range cs.deferredStops {
-		n, known := view.Nodes.Get(t.GetNodeId()), reasons[t.GetServiceId()]
+		n := view.Nodes.Get(t.GetNodeId())
+		known := reasons[t.GetServiceId()]
 		if !tasks.NodeDown(n) && n.GetId() >= known.Cause.GetNodeId() { // the same node in each round
 			reasons[t.GetServiceId()] = extension.NodeWait(localvolume.NodeOf(n).String(), n.GetId())
 		}

@@ -10,7 +10,8 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -62,7 +63,7 @@ type specKey struct {
 	service string
 	version uint64
 	spec    string // the encoded spec; set only for tasks without a spec version
-	// constraints counts the constraints, because the leader drops a pin without a new version; see volumes.Unpinned.
+	// constraints counts the constraints, because the leader drops a pin without a new version; see dataspec.Unpinned.
 	constraints int
 }
 
@@ -70,7 +71,7 @@ type specKey struct {
 type groupKey struct {
 	specKey
 	node string // preassigned node, as in global services
-	task string // the ID of the group's only task, if that needs a volumes.Site or keeps its machine
+	task string // the ID of the group's only task, if that needs a tasksite.Site or keeps its machine
 	// successor is the ID of the group's only task, if that competes with its predecessor.
 	successor string
 }
@@ -106,8 +107,9 @@ type answers struct {
 	refusal     nodeset.Refusal // why the nodes did not fit
 	nodeChanges int             // number of node changes since refusal was computed
 
-	site        *volumes.Site // only if the group has volumes
-	moveRetryAt time.Time     // when to try again to move the task's volumes; zero for never
+	keptOut     *nodeset.Refusal // set if the tasks would fit only in the room that is kept for failovers
+	site        *tasksite.Site   // only if the group has volumes
+	moveRetryAt time.Time        // when to try again to move the task's volumes; zero for never
 }
 
 // resetAnswers discards all cached answers. It is called when their inputs have changed, and when a round skips g,
@@ -158,7 +160,7 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 // onCommit updates cs with the events of a store commit.
 func (cs *clusterState) onCommit(c *store.Commit, now time.Time) {
 	for _, e := range c.Events {
-		cs.volumesChanged = cs.volumesChanged || volumes.MayAffect(e) || len(cs.pausedEngines) > 0
+		cs.volumesChanged = cs.volumesChanged || records.MayAffect(e) || len(cs.pausedEngines) > 0
 		switch o := e.Object.(type) {
 		case *swarmv1.Task:
 			old, _ := e.Old.(*swarmv1.Task)
@@ -286,7 +288,7 @@ func (cs *clusterState) enqueue(t *swarmv1.Task) {
 
 func (cs *clusterState) keyOf(t *swarmv1.Task) groupKey {
 	key := groupKey{specKey: specKeyOf(t), node: t.GetNodeId()}
-	if volumes.HasSite(t) || cs.keepsMachine(t) || (len(cs.pausedEngines) > 0 && volumes.UsesMachine(t)) {
+	if records.HasSite(t) || cs.keepsMachine(t) || (len(cs.pausedEngines) > 0 && tasksite.UsesMachine(t)) {
 		key.task = t.GetId()
 	}
 	if predecessorOf(t) != "" && competes(t) {

@@ -9,7 +9,9 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/advice"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -23,7 +25,7 @@ import (
 // planVolumeMoves, or records why the task waits.
 func (cs *clusterState) placeWithVolumes(r *round, g *group) {
 	if g.site == nil {
-		g.site = new(volumes.SiteOf(r.view, cs.volumeSettings, g.first()))
+		g.site = new(tasksite.SiteOf(r.view, cs.volumeSettings, g.first()))
 	}
 	// While the data moves, each round holds the task's place on the target. Otherwise another task could take that
 	// place, and the data would arrive where its replica cannot run.
@@ -46,7 +48,7 @@ func (cs *clusterState) placeWithVolumes(r *round, g *group) {
 		return
 	}
 	g.networkError = nil
-	if g.key.node == "" && cs.volumeSettings.MoveLimit > 0 && volumes.Follows(r.view, g.site, g.first()) {
+	if g.key.node == "" && cs.volumeSettings.MoveLimit > 0 && tasksite.Follows(r.view, g.site, g.first()) {
 		r.stranded = append(r.stranded, g)
 	} else {
 		r.report(g, cs.explainSite(r.view, g))
@@ -129,7 +131,7 @@ func (cs *clusterState) explainSite(view *store.View, g *group) extension.Wait {
 		return cs.explainOnlyNode(g, view.Nodes.Get(site.Node), "which has the data of this replica's local volume; "+
 			"make room there, or add the constraint node.hostname!=%s to start it elsewhere without the data")
 	}
-	return cs.explain(g).Wait()
+	return waitOf(g, cs.explain(g))
 }
 
 func (cs *clusterState) fitsAnywhere(view *store.View, g *group) bool {
@@ -176,7 +178,7 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 	}
 	var problem, repair string
 	switch availability := n.GetSpec().GetAvailability(); {
-	case separate == nil && volumes.HasRejoined(view, home):
+	case separate == nil && records.HasRejoined(view, home):
 		problem = "is down, and a new node has its hostname"
 	case separate != nil && tasks.NodeDown(n):
 		problem, repair = "is down", "bring the node back"
@@ -192,7 +194,7 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 		problem = fmt.Sprintf("lacks the volume %s: that is on %s", site.Apart.Name, site.Apart.Node)
 	case availability == swarmv1.NodeSpec_DRAIN:
 		problem, repair = "is drained", "make the node active again"
-	case !volumes.MeetsConstraints(t.GetSpec(), n):
+	case !records.MeetsConstraints(t.GetSpec(), n):
 		problem, repair = "does not meet the constraints", "change them"
 	case availability == swarmv1.NodeSpec_PAUSE:
 		problem, repair = "is paused", "make the node active again"
@@ -228,17 +230,17 @@ func waysOut(view *store.View, g *group) volumestatus.Ways {
 	// No command of skep volume takes a separate copy elsewhere, or the data of a node that cannot copy.
 	isStuck := isReady && site.Apart == nil && !extension.CapabilitiesOf(home.GetDescription()).MovesVolumes
 	if isStuck || site.Record.SeparateCopy(service) != nil {
-		command := "docker service update --label-add " + volumes.LeaveLabel + " " + service
+		command := "docker service update --label-add " + tasksite.LeaveLabel + " " + service
 		return volumestatus.Ways{{Kind: volumestatus.GiveUp, Text: "start elsewhere, and lose all of this data", Command: command}}
 	}
-	var records []*localvolume.Record
+	var volumes []*localvolume.Record
 	for _, name := range site.Volumes {
-		records = append(records, cmp.Or(volumes.Get(view, name), site.Record))
+		volumes = append(volumes, cmp.Or(records.Get(view, name), site.Record))
 	}
 	if site.Apart != nil && isReady {
-		records = append(records, site.Apart)
+		volumes = append(volumes, site.Apart)
 	}
-	return volumes.WaysOut(view, func(n *swarmv1.Node) bool {
-		return isReady && volumes.MeetsConstraints(t.GetSpec(), n) && g.requirements.MissingPlugin(n) == ""
-	}, records...)
+	return advice.WaysOut(view, func(n *swarmv1.Node) bool {
+		return isReady && records.MeetsConstraints(t.GetSpec(), n) && g.requirements.MissingPlugin(n) == ""
+	}, volumes...)
 }

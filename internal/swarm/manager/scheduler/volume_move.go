@@ -10,7 +10,9 @@ import (
 
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -26,12 +28,13 @@ func (cs *clusterState) planVolumeMoves(r *round) {
 	if len(r.stranded) == 0 {
 		return
 	}
-	users := volumes.Users(r.view)
+	users := records.Users(r.view)
 	for _, g := range r.stranded {
 		if slices.ContainsFunc(r.ongoingMoves, func(m volumeMove) bool { return m.group == g }) {
 			continue // it follows the move of an earlier task
 		}
-		obstacle := cs.planVolumeMove(r, g, users)
+		var obstacle string
+		cs.withOwnRoom(r, g, func() { obstacle = cs.planVolumeMove(r, g, users) })
 		if obstacle != "" {
 			r.report(g, cs.explainVolumeNode(r.view, g, obstacle))
 		}
@@ -40,13 +43,13 @@ func (cs *clusterState) planVolumeMoves(r *round) {
 }
 
 // planVolumeMove adds a move of the volumes of g's task to r, or returns why they do not move now.
-func (cs *clusterState) planVolumeMove(r *round, g *group, users map[string][]*volumes.User) (obstacle string) {
+func (cs *clusterState) planVolumeMove(r *round, g *group, users map[string][]*records.User) (obstacle string) {
 	record := g.site.Record
 	var unfit []string
 	failure := ""
-	retryAt := volumes.RetryAt(record, r.now)
+	retryAt := records.RetryAt(record, r.now)
 	if !retryAt.IsZero() && g.tasks[0].GetMeta().GetCreatedAt().AsTime().After(record.LastMove.At) {
-		retryAt = record.LastMove.At.Add(volumes.MinRetryDelay) // a new drain or update begins the backoff again
+		retryAt = record.LastMove.At.Add(records.MinRetryDelay) // a new drain or update begins the backoff again
 	}
 	if r.now.Before(retryAt) {
 		g.moveRetryAt, unfit, failure = retryAt, record.LastMove.Unfit, record.LastMove.Error
@@ -54,7 +57,7 @@ func (cs *clusterState) planVolumeMove(r *round, g *group, users map[string][]*v
 			return failure
 		}
 	}
-	together, err := volumes.NewGroup(r.view, users, record.Name)
+	together, err := datagroup.NewGroup(r.view, users, record.Name)
 	if err != nil {
 		return err.Error()
 	}
@@ -72,7 +75,7 @@ func (cs *clusterState) planVolumeMove(r *round, g *group, users map[string][]*v
 }
 
 // reserveForFollowers holds places on the target for the other waiting tasks that need the data which moves for first.
-func (cs *clusterState) reserveForFollowers(r *round, first *group, moving *volumes.Group, target string) {
+func (cs *clusterState) reserveForFollowers(r *round, first *group, moving *datagroup.Group, target string) {
 	for _, g := range cs.groupOrder {
 		if g != first && g.noNodeFits && g.site != nil && slices.ContainsFunc(g.site.Volumes, moving.Has) {
 			for _, place := range cs.reserveAmong(r, g, 1, []string{target}) {
@@ -85,7 +88,7 @@ func (cs *clusterState) reserveForFollowers(r *round, first *group, moving *volu
 // reserveTarget reserves one of the targets for the task of g. If it can, it keeps the task's data with the other data
 // that tasks mount together with it.
 func (cs *clusterState) reserveTarget(r *round, g *group, targets []string) (places []nodeset.Placement) {
-	linked := volumes.Link(r.view, skeplabel.Linked{}, g.site.Volumes...)
+	linked := datagroup.Link(r.view, skeplabel.Linked{}, g.site.Volumes...)
 	for _, planned := range r.volumeMoves {
 		if slices.Contains(linked.Names, planned.volume) {
 			linked.Home = planned.placement.Node.GetId()
@@ -109,8 +112,8 @@ func (s *Scheduler) startVolumeMoves(ctx context.Context, moves []volumeMove) er
 			if !needsNode(tx.Tasks.Get(m.group.tasks[0].GetId())) {
 				return nil
 			}
-			request := volumes.MoveRequest{Volume: m.volume, To: m.placement.Node.GetId(), Automatic: true}
-			_, _, err := volumes.StartMove(tx, request)
+			request := replacement.MoveRequest{Volume: m.volume, To: m.placement.Node.GetId(), Automatic: true}
+			_, _, err := replacement.StartMove(tx, request)
 			return err
 		})
 		if err != nil && !errors.Is(err, errdefs.ErrConflict) && !errors.Is(err, errdefs.ErrNotFound) {

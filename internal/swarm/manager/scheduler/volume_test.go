@@ -8,7 +8,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -21,7 +21,7 @@ func newSwarmWithVolume(t *testing.T, objects ...store.Object) *swarm {
 	t.Helper()
 	s := newSwarm(t, objects...)
 	s.do(func(tx *store.Tx) error {
-		return volumes.Put(tx, &localvolume.Record{Name: "data", State: localvolume.New})
+		return records.Put(tx, &localvolume.Record{Name: "data", State: localvolume.New})
 	})
 	return s
 }
@@ -188,7 +188,7 @@ func TestRun_namesThePluginThatTheNodeWithTheDataLacks(t *testing.T) {
 	})
 	s := newSwarm(t, ready("a"), home)
 	s.do(func(tx *store.Tx) error {
-		return volumes.Put(tx, &localvolume.Record{
+		return records.Put(tx, &localvolume.Record{
 			Name: "data", State: localvolume.Placed, Node: localvolume.NodeOf(home), Created: true, Owner: "db",
 		})
 	})
@@ -227,7 +227,7 @@ func TestScheduler_holdsThePlaceOfAReplicaWhileItsDataMoves(t *testing.T) {
 		s := newSwarm(t, ready("a", memory(1)), ready("b", memory(4)))
 		record := func(home string, move *localvolume.Move) {
 			s.do(func(tx *store.Tx) error {
-				return volumes.Put(tx, &localvolume.Record{
+				return records.Put(tx, &localvolume.Record{
 					Name: "data", State: localvolume.Placed, Node: localvolume.Node{ID: home}, Owner: "db", Move: move,
 				})
 			})

@@ -8,7 +8,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -90,7 +90,7 @@ func (s *Scheduler) assign(tx *store.Tx, t *swarmv1.Task, u *statusUpdate) bool 
 		return false
 	}
 	if g.hasVolumes() {
-		site := volumes.SiteOf(tx.View, s.volumes, t)
+		site := tasksite.SiteOf(tx.View, s.volumes, t)
 		if !site.Allows(nodeID) || site.Node != g.site.Node {
 			return false
 		}
@@ -104,7 +104,7 @@ func (s *Scheduler) assign(tx *store.Tx, t *swarmv1.Task, u *statusUpdate) bool 
 	if !s.attach(tx, t, g) {
 		return false
 	}
-	return !g.hasVolumes() || volumes.Claim(tx, s.volumes, t) == nil // it fails only if all of tx does
+	return !g.hasVolumes() || tasksite.Claim(tx, s.volumes, t) == nil // it fails only if all of tx does
 }
 
 // attach allocates the addresses and ports of t, and reports whether that has succeeded.

@@ -6,7 +6,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -98,7 +98,7 @@ func (s *storage) onCommit(view *store.View, c *store.Commit) {
 	for _, e := range c.Events {
 		if o, _ := e.Object.(*swarmv1.Resource); localvolume.IsRecord(o) {
 			old, _ := e.Old.(*swarmv1.Resource)
-			changes = append(changes, recordChange{e.Action, localvolume.Decode(old), localvolume.Decode(o)})
+			changes = addChange(changes, recordChange{e.Action, localvolume.Decode(old), localvolume.Decode(o)})
 		}
 	}
 	s.checkFailovers(changes)
@@ -117,7 +117,7 @@ func (s *storage) onAssigned(view *store.View, t *swarmv1.Task) {
 	spec := view.Services.Get(t.GetServiceId()).GetSpec()
 	a := &assignment{promises: map[string]promise{}, task: t, leaves: mayLeave(spec)}
 	for _, m := range mountsOf(t) {
-		r := volumes.Get(view, m.volume)
+		r := records.Get(view, m.volume)
 		if m.target != "" && r == nil {
 			continue // an anonymous volume gets its home when its node reports it
 		}

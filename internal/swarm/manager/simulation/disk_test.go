@@ -25,6 +25,7 @@ type storage struct {
 	mu             sync.Mutex // guards the fields below, all disks, and the caches of all volumeEngines
 	rng            *rand.Rand
 	faulty         bool             // requests may be late, and answers may be lost
+	refusesImages  bool             // the managers cannot copy an image that is in no registry
 	disks          map[string]*disk // by node ID, also of removed nodes
 	clients        []*volumeEngines
 	sizes          map[string]int64 // of volumes with data, by name
@@ -50,10 +51,15 @@ type disk struct {
 	// unmounted has the copies on disks that are not mounted. Their mount points are in volumes.
 	unmounted map[string]volumeCopy
 	staged    map[string]*stagedCopy
-	standbys  map[string]*standbyCopy // by ID
-	installs  map[string]int          // the highest Standby.Installs, by ID
+	imports   map[string]*stagedImport // by attempt; they outlast a restart
+	standbys  map[string]*standbyCopy  // by ID
+	installs  map[string]int           // the highest Standby.Installs, by ID
 	// failsRounds is set while no standby gets the data of this disk.
 	failsRounds bool
+	// isBroken is set while the probes of this disk fail.
+	isBroken bool
+	// images has the names of the images that are in no registry.
+	images map[string]bool
 }
 
 // volumeCopy is a volume on one machine.
@@ -100,8 +106,9 @@ func (s *storage) attach(e *engine, hostname string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := &disk{
-		hostname: hostname, engine: e, standbys: map[string]*standbyCopy{}, installs: map[string]int{},
+		hostname: hostname, engine: e, standbys: map[string]*standbyCopy{}, installs: map[string]int{}, imports: map[string]*stagedImport{},
 		volumes: map[string]volumeCopy{}, unmounted: map[string]volumeCopy{}, staged: map[string]*stagedCopy{},
+		images: map[string]bool{},
 	}
 	for _, old := range s.disks {
 		if old.hostname == hostname {
@@ -138,6 +145,7 @@ func (s *storage) stopFaults() {
 	s.faulty = false
 	for _, d := range s.disks {
 		d.full, d.failsRounds = false, false
+		d.isBroken = false
 	}
 }
 
@@ -191,10 +199,13 @@ func mountsOf(t *swarmv1.Task) (all []mount) {
 	return all
 }
 
-// createVolumes creates the volumes of a task's container.
+// createVolumes creates the volumes of a task's container, which needs its image.
 func (s *storage) createVolumes(node string, t *swarmv1.Task) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.bringImage(node, imageOf(t.GetSpec())); err != nil {
+		return err
+	}
 	notes := extension.NotesOf(t)
 	for _, m := range mountsOf(t) {
 		if _, isNamed := notes.Anonymous.Of(m.target); m.target != "" && !isNamed && notes.AwayFromHome {
@@ -238,6 +249,7 @@ func (s *storage) onStart(node string, t *swarmv1.Task) error {
 		return err
 	}
 	a.started = true
+	s.checkWhole(node, t)
 	for _, m := range mountsOf(t) {
 		s.checkStart(node, t, m)
 		if m.writes {

@@ -54,6 +54,10 @@
 // A failover installs the data of one round, with each write from before its time, and keeps the former home as an
 // older copy. The newest standby of a volume is not removed, and each stack ends up with one standby of all its data.
 //
+// Users also import and restore the data of a stack, while power cuts and elections are aimed at each phase. Each of these
+// operations ends. Either all data is that of the archive, and the records name the former data as older copies, or nothing has
+// changed. No task starts on a part of the new data, even if a user deploys meanwhile.
+//
 //	make simulate ARGS='-test.run TestStacks -first 1000 -stack-lives 300'
 //
 // # Automatic failovers
@@ -68,8 +72,10 @@
 //  2. No client misses an answer because of an election, a restart of skep or a cut of up to 20 seconds, the loss of the
 //     standby, or the loss of the managers by both nodes. A home that was not replaced goes on with the same tasks.
 //  3. A drain or a shutdown loses no write, and interrupts for at most 15 seconds.
-//  4. The leader switches to no copy that is stale or damaged, or that lacks a volume to which its tasks have written.
+//  4. The leader switches to no copy that lacks more writes than it has announced, that is damaged, or that lacks a volume
+//     to which its tasks have written. It does switch after a power cut of all machines.
 //  5. Each acknowledged write ends up in the current data, or in a copy that the record of a failover names.
+//  6. The stack leaves a home with a broken disk, and one that keeps losing its network.
 //
 // The loss of the home interrupts for at most 90 seconds. After each episode, all data gets a held lease again.
 //
@@ -77,6 +83,15 @@
 // fence, but its timers go on.
 //
 //	make simulate ARGS='-test.run TestFailover -first 1000 -failover-lives 300'
+//
+// # Forecasts
+//
+// In these lives, up to five nodes run several stacks with reservations, constraints, ports of machines, built images, global
+// services and an order of starts. A node may be down already. The forecast is read, and a machine is switched off in the same
+// moment. Each stack must then go on, return within the announced outage and loss, or stay down, as its answer has said. Only an
+// answer that calls its obstacle pending may be too gloomy.
+//
+//	make simulate ARGS='-test.run TestForecast -first 1000 -forecast-lives 2000'
 //
 // # Invariants
 //

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -9,7 +10,6 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
@@ -22,7 +22,6 @@ const (
 // more: its cache lags, and a request takes effect even if its caller has given up.
 type volumeEngines struct {
 	*storage
-
 	manager string
 
 	// Guarded by the storage's mu.
@@ -197,6 +196,10 @@ func (e *volumeEngines) IsEmpty(ctx context.Context, node, volume string) (bool,
 func (e *volumeEngines) Usage(ctx context.Context, node, volume string, _ int64) (localvolume.Usage, error) {
 	return call(ctx, e, node, 0, func(d *disk) (localvolume.Usage, error) {
 		usage := localvolume.Usage{Exists: d.has(volume), Free: diskSize}
+		if localvolume.IsDirectory(volume) {
+			usage.Path = volume
+			usage.OlderBase = volume
+		}
 		if usage.Exists {
 			usage.LastChange = d.volumes[volume].changed.UnixNano()
 		}
@@ -208,11 +211,6 @@ func (e *volumeEngines) Usage(ctx context.Context, node, volume string, _ int64)
 		}
 		return usage, nil
 	})
-}
-
-func (e *volumeEngines) ProvideImage(ctx context.Context, node string, _ *swarmv1.Service) error {
-	_, err := call(ctx, e, node, 0, func(*disk) (bool, error) { return true, nil })
-	return err
 }
 
 func (e *volumeEngines) Copy(
@@ -254,8 +252,8 @@ func (e *volumeEngines) Copy(
 	return err
 }
 
-func (e *volumeEngines) Install(ctx context.Context, node, volume, attempt string) error {
-	_, err := call(ctx, e, node, 0, func(d *disk) (any, error) {
+func (e *volumeEngines) Install(ctx context.Context, node, volume, attempt string) (older string, err error) {
+	_, err = call(ctx, e, node, 0, func(d *disk) (any, error) {
 		staged := d.staged[volume]
 		switch {
 		case staged == nil || staged.attempt != attempt || !staged.complete:
@@ -277,7 +275,12 @@ func (e *volumeEngines) Install(ctx context.Context, node, volume, attempt strin
 		}
 		return nil, nil
 	})
-	return err
+	return "", err
+}
+
+// Define is not called, because no simulated service has driver options.
+func (e *volumeEngines) Define(context.Context, string, localvolume.Definition) error {
+	return errors.ErrUnsupported
 }
 
 func (e *volumeEngines) Discard(ctx context.Context, node, volume, attempt string) error {

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,7 +11,8 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/precheck"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumeapi"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -32,7 +34,7 @@ func (w *failoverSwarm) disturbFailover() {
 	}
 	w.lose(w.home)
 	if w.aimAtLease(localvolume.Revoked, 30*time.Second) && w.rng.IntN(2) == 0 {
-		time.Sleep(pick(w.simulatedSwarm, 0, w.upTo(time.Minute), 50*time.Second+w.upTo(4*time.Second)))
+		time.Sleep(pick(w.simulatedSwarm, 0, w.upTo(time.Minute), w.site.lease-w.upTo(5*time.Second)+w.upTo(5*time.Second)))
 		w.oneOf(w.elect, w.flap, w.failOver, w.anyFault, w.anyFault)
 	}
 	if w.aimAtLease(localvolume.Expired, time.Minute) {
@@ -70,19 +72,74 @@ func (w *failoverSwarm) disturbPlannedStop() {
 	time.Sleep(pick(w.simulatedSwarm, 10*time.Second, maxOutage))
 }
 
+// disturbHandover aims a fault at a phase of a failover from a home that is alive.
+func (w *failoverSwarm) disturbHandover() {
+	w.setUnreliable(w.rng.IntN(2) == 0)
+	w.oneOf(w.breakDisk, w.failOver, func() {
+		w.cutAll(w.home)
+		time.Sleep(45 * time.Second)
+		w.flap()
+	})
+	phase := pick(w.simulatedSwarm, localvolume.Checking, localvolume.Stopping, localvolume.Installing)
+	w.aim("a failover that is "+string(phase), 40*time.Second, func(*store.View) bool {
+		move := w.firstRecord().Move
+		return move != nil && move.Phase == phase
+	})
+	w.oneOf(w.elect, w.loseMajority, w.bringBack, w.flap, w.anyFault, func() { w.lose(w.home) }, func() { w.lose(w.home) })
+	time.Sleep(pick(w.simulatedSwarm, 10*time.Second, maxOutage))
+}
+
 // disturbNewLease causes a new lease, and aims a fault at the time before its home has confirmed it.
 func (w *failoverSwarm) disturbNewLease() {
 	w.setUnreliable(w.rng.IntN(2) == 0)
 	w.oneOf(w.addService, w.addVolume, func() { w.updateNode(w.witness.id, swarmv1.NodeSpec_DRAIN, "") }, func() {
 		w.setFailover("manual")
 		time.Sleep(w.upTo(10 * time.Second))
-		w.setFailover(skeplabel.FailoverAuto)
+		w.setFailover(w.site.failover)
 	})
 	w.aimAtLease(localvolume.Offered, w.upTo(15*time.Second))
 	w.oneOf(w.elect, w.anyFault, func() { w.isolate(w.witness) }, func() {})
 	w.lose(w.home)
 	time.Sleep(maxOutage)
 	w.oneOf(w.failOver, func() {})
+}
+
+// disturbNewLength takes the home away around a change of the length of its lease. The home may be alive, and may have a
+// renewal of the former length.
+func (w *failoverSwarm) disturbNewLength() {
+	w.setUnreliable(w.rng.IntN(2) == 0)
+	w.oneOf(w.changeLength, func() { w.changeLength(); time.Sleep(w.upTo(10 * time.Second)); w.changeLength() })
+	w.oneOf(func() {}, func() {
+		w.aim("a new length", w.upTo(5*time.Second), func(view *store.View) bool {
+			return slices.ContainsFunc(records.Leases(view), func(l *localvolume.Lease) bool { return l.FormerLength > 0 })
+		})
+	})
+	w.lose(w.home)
+	w.oneOf(w.elect, w.changeLength, w.flap, func() {})
+	time.Sleep(maxOutage)
+}
+
+// changeLength changes the length of the lease, with the label or with a restart of skep on the home.
+func (w *failoverSwarm) changeLength() {
+	w.oneOf(func() { w.setFailover(pick(w.simulatedSwarm, failoverValues()...)) }, func() {
+		w.stopSkep(w.home)
+		time.Sleep(w.upTo(3 * time.Second))
+		w.home.startAgent()
+	})
+}
+
+// stopSkep ends skep on a node as a restart does.
+func (w *failoverSwarm) stopSkep(n *node) {
+	w.transcript.logf("skep on %s stops", n.id)
+	w.site.locked(func() { w.site.longestLease = max(w.site.longestLease, localvolume.LeaseTime) })
+	_ = n.fenced.keeper.PrepareRestart(n.fenced.process) // it fails without a leader, and skep stops all the same
+	n.stopAgent()
+}
+
+// lengthOf returns the length of the lease for a value of skep.failover.
+func lengthOf(failover string) time.Duration {
+	length, _ := time.ParseDuration(failover) // it is zero for the other values
+	return cmp.Or(length, localvolume.LeaseTime)
 }
 
 // disturbDeploy takes the home away just after a task has begun to write to a new volume.
@@ -110,11 +167,12 @@ func (w *failoverSwarm) randomFaults() {
 
 func (w *failoverSwarm) anyFault() {
 	w.oneOf(w.elect, w.loseMajority, w.slowDown, w.resetConnections, w.restartAgent, w.failEngine, w.endTask, w.cutOff,
-		w.addService, w.addVolume, w.failOver, w.failRounds, w.damageCopies, w.drain,
+		w.addService, w.addVolume, w.failOver, w.failRounds, w.damageCopies, w.drain, w.breakDisk,
 		func() { w.lose(w.witness) },
 		func() { w.reboot(w.node()) },
 		func() { w.isolate(w.home); w.isolate(w.witness) },
-		func() { w.setFailover(pick(w.simulatedSwarm, "manual", skeplabel.FailoverAuto)) },
+		func() { w.setFailover(pick(w.simulatedSwarm, "manual", w.site.failover)) },
+		w.changeLength,
 		func() {
 			leader, _ := w.log.leading()
 			w.transcript.logf("%s is cut off from the leader", w.home.id)
@@ -147,7 +205,7 @@ func (w *failoverSwarm) aim(what string, limit time.Duration, isReached func(*st
 
 func (w *failoverSwarm) aimAtLease(state localvolume.LeaseState, limit time.Duration) bool {
 	return w.aim("a lease that is "+string(state), limit, func(view *store.View) bool {
-		return slices.ContainsFunc(volumes.Leases(view), func(l *localvolume.Lease) bool { return l.State == state })
+		return slices.ContainsFunc(records.Leases(view), func(l *localvolume.Lease) bool { return l.State == state })
 	})
 }
 
@@ -217,6 +275,7 @@ func (w *failoverSwarm) loseMajority() {
 // withoutMajority calls during while the managers have no leader.
 func (w *failoverSwarm) withoutMajority(during func()) {
 	w.transcript.logf("the managers lose their majority")
+	w.site.locked(func() { w.site.gaps++ })
 	old, _ := w.log.leading()
 	w.log.endTerm()
 	time.Sleep(w.upTo(2 * time.Second))
@@ -244,6 +303,13 @@ func (w *failoverSwarm) failRounds() {
 	w.site.locked(func() { w.site.disks[w.home.id].failsRounds = true })
 }
 
+// breakDisk lets the probes of the home's disk fail, and perhaps its rounds too.
+func (w *failoverSwarm) breakDisk() {
+	w.transcript.logf("the disk of %s is broken", w.home.id)
+	w.site.locked(func() { w.site.disks[w.home.id].isBroken = true })
+	w.oneOf(w.failRounds, func() {})
+}
+
 func (w *failoverSwarm) damageCopies() {
 	w.transcript.logf("the standbys on %s are damaged", w.witness.id)
 	w.site.locked(func() {
@@ -256,7 +322,7 @@ func (w *failoverSwarm) damageCopies() {
 // addService deploys another service with data of its own.
 func (w *failoverSwarm) addService() {
 	spec := w.dataService(siteStack)
-	spec.Annotations.Labels[skeplabel.Failover] = skeplabel.FailoverAuto
+	spec.Annotations.Labels[skeplabel.Failover] = w.site.failover
 	for w.rules.truth().Services.ByName(spec.GetAnnotations().GetName()) == nil {
 		w.create(spec)
 	}
@@ -274,6 +340,7 @@ func (w *failoverSwarm) addVolume() {
 
 // setFailover sets the label skep.failover of all services.
 func (w *failoverSwarm) setFailover(value string) {
+	w.site.locked(func() { w.site.longestLease = max(w.site.longestLease, lengthOf(value)) })
 	for s := range w.rules.truth().Services.All() {
 		for ; s.GetSpec().GetAnnotations().GetLabels()[skeplabel.Failover] != value; s = w.rules.truth().Services.Get(s.GetId()) {
 			w.changeService(s, "set the failover to "+value+" for", func(spec *swarmv1.ServiceSpec) {
@@ -286,15 +353,14 @@ func (w *failoverSwarm) setFailover(value string) {
 
 // failOver asks for a failover, as a user does who sees that all data has a standby.
 func (w *failoverSwarm) failOver() {
-	view, name := w.rules.truth(), w.firstRecord().Name
-	if s := volumes.StandbyOf(view, name); s == nil || len(s.Tokens) != len(placedOf(view, siteStack)) {
+	view := w.rules.truth()
+	name := w.firstRecord().Name
+	if s := records.StandbyOf(view, name); s == nil || len(s.Tokens) != len(placedOf(view, siteStack)) {
 		return
 	}
-	w.site.locked(func() { w.site.isManual = true })
+	w.site.locked(func() { w.site.hasAsked = true })
 	_ = w.request("fail over "+name, func(ctx context.Context, m *manager) error {
-		_, err := volumeapi.New(m.store, m.engines, nil).FailOver(ctx, &skepv1.FailOverRequest{Volume: name})
+		_, err := volumeapi.New(precheck.Checker{Store: m.store, Engines: m.engines}, nil).FailOver(ctx, &skepv1.FailOverRequest{Volume: name})
 		return err
 	})
-	time.Sleep(10 * time.Millisecond) // a transaction may be committed after the request has timed out
-	w.site.locked(func() { w.site.isManual = false })
 }

@@ -6,7 +6,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -102,9 +102,11 @@ func (s *storage) onRecordChange(action store.Action, was, r *localvolume.Record
 		if h.givenUp || h.node != "" {
 			h.release()
 		}
-	case was != nil && was.Move != nil && h.node != "":
+	case was != nil && isHandover(was.Move):
+		s.checkHandover(was, r)
+	case was != nil && was.Move != nil && !was.Move.IsFailover() && h.node != "":
 		s.checkMove(was, r)
-	case r.Move != nil && r.Move.Automatic:
+	case r.Move != nil && r.Move.Automatic && !r.Move.IsFailover():
 		s.checkCauseOfMove(r)
 	case r.State == localvolume.Missing && !h.disturbed:
 		s.rules.violation("rule 1: %s counts as missing, and nothing has happened to it", r.Name)
@@ -165,7 +167,7 @@ func (s *storage) checkCauseOfMove(r *localvolume.Record) {
 	for t := range view.Tasks.All() {
 		isActive := tasks.Active(t) && view.Services.Get(t.GetServiceId()) != nil
 		interrupts = interrupts || (isActive && writesTo(t, r.Name) && s.isPromised(t, r.Name))
-		for _, moving := range volumes.Moving(view, r.Move.ID) {
+		for _, moving := range records.OperationOf(view, r.Move.ID).Records {
 			if !tasks.WasAssigned(t) && writesTo(t, moving.Name) {
 				return
 			}

@@ -10,8 +10,9 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/lease"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -23,6 +24,8 @@ type fencedEngine struct {
 	swarm *simulatedSwarm
 	site  *site
 	file  string // lease.Config.File
+	// descriptionChanged tells the agent of a broken disk, or of a restart.
+	descriptionChanged wake.Signal
 
 	// Guarded by the storage's mu.
 	keeper   *lease.Keeper
@@ -30,16 +33,28 @@ type fencedEngine struct {
 	resumed  chan struct{}        // nil unless skep hangs
 	fences   map[string]time.Time // when they close, by task ID
 	admitted map[string]bool      // the tasks whose start has succeeded, so that they get clients
-	renewed  time.Time            // when the node has asked for its last renewal
 }
 
 // newKeeper returns the Keeper of a process that runs until ctx is done.
 func (e *fencedEngine) newKeeper(ctx context.Context) *lease.Keeper {
-	k := lease.New(lease.Config{Ask: e.ask, AskWitness: e.askWitness, Fences: e, File: e.file})
+	k := lease.New(lease.Config{
+		Ask: e.ask, AskWitness: e.askWitness, Fences: e, File: e.file, VouchFile: e.file + ".vouched",
+		Probe: e.probe, DescriptionChanged: e.descriptionChanged.Notify,
+	})
 	e.site.mu.Lock()
 	defer e.site.mu.Unlock()
-	e.keeper, e.process = k, ctx
+	e.keeper = k
+	e.process = ctx
 	return k
+}
+
+func (e *fencedEngine) probe(context.Context, string) error {
+	e.site.mu.Lock()
+	defer e.site.mu.Unlock()
+	if e.site.disks[e.node].isBroken {
+		return lease.ErrBrokenDisk
+	}
+	return nil
 }
 
 // clearRunDir is called when the machine loses power.
@@ -63,7 +78,8 @@ func (e *fencedEngine) setHanging(hangs bool) {
 // proceed blocks while skep hangs, whatever the deadline of the call. It returns an error if skep has ended.
 func (e *fencedEngine) proceed() error {
 	e.site.mu.Lock()
-	resumed, process := e.resumed, e.process
+	resumed := e.resumed
+	process := e.process
 	e.site.mu.Unlock()
 	if resumed != nil {
 		select {
@@ -93,20 +109,23 @@ func (e *fencedEngine) ask(ctx context.Context) (*skepv1.LeasesResponse, error) 
 		<-ctx.Done()
 		return nil, errNoLeader
 	}
-	answer := volumes.LeasesFor(w.log.committedStore.View(), e.node)
+	leader.leasesAsked.Note(e.node, time.Now())
+	answer := tasksite.LeasesFor(w.log.committedStore.View(), e.node)
 	if err := errors.Join(e.travel(ctx), e.proceed()); err != nil {
 		return nil, err
 	}
 	return answer, nil
 }
 
-// askWitness loses some questions even without faults. A late answer still counts.
+// askWitness loses some questions even without faults, except in a reliable swarm with a lease that two losses would end.
+// A late answer still counts.
 func (e *fencedEngine) askWitness(ctx context.Context, nodeID, leaseID string) bool {
 	if e.travel(ctx) != nil {
 		return false
 	}
 	e.site.mu.Lock()
-	arrives := e.site.disks[nodeID].online && e.swarm.network.mayCall(e.node, nodeID) && e.site.rng.IntN(8) > 0
+	isLost := e.site.rng.IntN(8) == 0 && (e.site.faulty || e.site.lease >= localvolume.LeaseTime)
+	arrives := e.site.disks[nodeID].online && e.swarm.network.mayCall(e.node, nodeID) && !isLost
 	vouches := arrives && e.site.engines[nodeID].keeper.Vouches(e.node, leaseID)
 	if vouches {
 		e.site.counts[vouched]++
@@ -115,23 +134,29 @@ func (e *fencedEngine) askWitness(ctx context.Context, nodeID, leaseID string) b
 	return errors.Join(e.travel(ctx), e.proceed()) == nil && vouches && e.swarm.network.mayCall(nodeID, e.node)
 }
 
-func (e *volumeEngines) ReadLeases(ctx context.Context, node string) error {
+func (e *volumeEngines) ReadLeases(ctx context.Context, node string) (none localvolume.LeaseReport, _ error) {
+	var report localvolume.LeaseReport
 	done := make(chan error, 1)
 	_, err := call(ctx, e, node, 0, func(*disk) (any, error) {
-		keeper, process := e.site.engines[node].keeper, e.site.engines[node].process
-		go func() { done <- keeper.Read(process) }()
+		keeper := e.site.engines[node].keeper
+		process := e.site.engines[node].process
+		go func() {
+			var err error
+			report, err = keeper.Report(process)
+			done <- err
+		}()
 		return nil, nil
 	})
 	if err != nil {
-		return err
+		return none, err
 	}
 	select {
 	case err := <-done:
-		return err
+		return report, err
 	case <-time.After(time.Minute):
-		return errNoAnswer(node)
+		return none, errNoAnswer(node)
 	case <-ctx.Done():
-		return ctx.Err()
+		return none, ctx.Err()
 	}
 }
 
@@ -142,9 +167,6 @@ func (e *fencedEngine) Fence(_ context.Context, taskID string, until time.Time) 
 			e.site.counts[reopened]++
 		}
 		e.fences[taskID] = until
-		if asked := until.Add(-localvolume.LeaseTime); asked.After(e.renewed) {
-			e.renewed = asked
-		}
 	})
 }
 

@@ -13,23 +13,29 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/lastseen"
 	"github.com/skep/skep/internal/swarm/manager/allocator"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/dispatcher"
+	"github.com/skep/skep/internal/swarm/manager/imagekeeper"
 	"github.com/skep/skep/internal/swarm/manager/orchestrator"
 	"github.com/skep/skep/internal/swarm/manager/roles"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes/failovercontroller"
-	"github.com/skep/skep/internal/swarm/manager/volumes/standbycontroller"
-	"github.com/skep/skep/internal/swarm/manager/volumes/volumecontroller"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/failovercontroller"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/precheck"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/replacecontroller"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/standbycontroller"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/volumecontroller"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // manager is one of the managers that share the log, with all components that a leader runs for
 // services.
 type manager struct {
+	leasesAsked lastseen.Table
+
 	id         string
 	log        *slog.Logger
 	store      *store.Store
@@ -82,8 +88,18 @@ func (m *manager) lead(r *raftLog) {
 	p := r.elect(m)
 	m.store.Lead(p, index)
 	m.isLeader.Store(true)
-	ctx, cancel := context.WithCancel(context.Background())
-	m.resign = cancel
+	// Each component has a context of its own. One context would cancel more than eight children in the order of their addresses.
+	var cancels []context.CancelFunc
+	start := func(what string, run func(context.Context) error) {
+		ctx, cancel := context.WithCancel(context.Background())
+		cancels = append(cancels, cancel)
+		m.working.Go(func() { m.runWithRetry(ctx, what, run) })
+	}
+	m.resign = func() {
+		for _, cancel := range cancels {
+			cancel()
+		}
+	}
 	m.working.Go(func() { p.run(m) })
 	settings := localvolume.Settings{MoveLimit: moveLimit}
 	taskScheduler := scheduler.New(scheduler.Config{
@@ -107,16 +123,26 @@ func (m *manager) lead(r *raftLog) {
 		"orchestrator": orchestrator.New(orchestrator.Config{
 			Store: m.store, Confirmed: m.dispatcher.Confirmed, Logger: m.log,
 		}).Run,
-		"scheduler": taskScheduler.Run,
-		"volumes":   volumeController.Run,
-		"standbys":  standbycontroller.Controller{Store: m.store, Engines: m.engines, Logger: m.log}.Run,
+		"scheduler":    taskScheduler.Run,
+		"volumes":      volumeController.Run,
+		"replacements": replacecontroller.New(replacecontroller.Config{Checker: m.checker(), Logger: m.log}).Run,
+		"standbys": standbycontroller.Controller{
+			Store: m.store, Engines: m.engines, Scheduler: taskScheduler, Confirmed: new(lastseen.Table), Logger: m.log,
+		}.Run,
 	} {
-		m.working.Go(func() { m.runWithRetry(ctx, what, run) })
+		start(what, run)
 	}
 	if m.engines.site != nil {
-		failovers := failovercontroller.Controller{Store: m.store, Engines: m.engines, Logger: m.log}
-		m.working.Go(func() { m.runWithRetry(ctx, "failovers", failovers.Run) })
+		failovers := failovercontroller.Controller{Store: m.store, Engines: m.engines, Asked: &m.leasesAsked, Logger: m.log}
+		start("failovers", failovers.Run)
+		start("images", imagekeeper.Keeper{Store: m.store, Engines: m.engines, Logger: m.log}.Run)
 	}
+}
+
+func (m *manager) checker() precheck.Checker {
+	settings := localvolume.Settings{MoveLimit: moveLimit}
+	previews := scheduler.New(scheduler.Config{Volumes: settings})
+	return precheck.Checker{Store: m.store, Engines: m.engines, Scheduler: previews, Services: m.control, Settings: settings}
 }
 
 // runWithRetry restarts a component one second after it has failed, as real leaders do.

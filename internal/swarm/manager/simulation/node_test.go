@@ -319,6 +319,12 @@ func (n *node) startAgent() {
 		cfg.Executor = n.fenced
 		keeper := n.fenced.newKeeper(ctx)
 		n.running.Go(func() { keeper.Run(ctx) })
+		cfg.DescriptionChanged = n.fenced.descriptionChanged
+		cfg.Describe = func(context.Context) (*swarmv1.NodeDescription, error) {
+			d := describe(n.hostname)
+			d.Engine.Plugins = append(d.Engine.Plugins, keeper.Plugins()...)
+			return d, nil
+		}
 	}
 	a := agent.New(cfg)
 	n.stop, n.agent = cancel, a
@@ -358,6 +364,7 @@ func describe(id string) *swarmv1.NodeDescription {
 			{Type: "Service label", Name: skeplabel.Run}, {Type: "Volume moves", Name: "skep"},
 			{Type: "Task socket", Name: skeplabel.SocketCluster}, {Type: "Service label", Name: skeplabel.Compose},
 			{Type: "Service label", Name: skeplabel.Data}, {Type: "Service label", Name: skeplabel.Failover},
+			{Type: "Lease reports", Name: "skep"},
 		}},
 	}
 }

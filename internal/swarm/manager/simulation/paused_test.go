@@ -43,7 +43,8 @@ func (r *invariants) checkUnrequested(old, s *swarmv1.Service) []string {
 		return []string{fmt.Sprintf("the paused update of %s goes on without a user", name)}
 	}
 	rolledBack := !sameStatus && s.GetUpdateStatus().GetState() == swarmv1.UpdateStatus_ROLLBACK_STARTED
-	if rolledBack || proto.Equal(old.GetSpec(), s.GetSpec()) {
+	isRestored := skeplabel.IsRestoring(old.GetSpec().GetAnnotations().GetLabels()) || skeplabel.IsRestoring(s.GetSpec().GetAnnotations().GetLabels())
+	if rolledBack || isRestored || proto.Equal(old.GetSpec(), s.GetSpec()) {
 		return nil
 	}
 	if isPaused(s) {

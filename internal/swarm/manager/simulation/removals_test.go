@@ -9,7 +9,9 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/dataspec"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -43,7 +45,7 @@ func (s *storage) awaitsToken(node, volume string) bool {
 			return true
 		}
 	}
-	r := volumes.Get(view, volume)
+	r := records.Get(view, volume)
 	if r == nil {
 		return false
 	}
@@ -138,8 +140,8 @@ func (w *simulatedSwarm) reportRemoval(volume string, nodes []string, everywhere
 	}
 	what := fmt.Sprintf("remove %s from %v, everywhere: %v", volume, nodes, everywhere)
 	w.command(what, func(tx *store.Tx) (func(), error) {
-		_, err := volumes.Removed(tx, volume, nodes, everywhere)
-		if r := volumes.Get(tx.View, volume); r != nil && r.Node.ID != "" && !r.Unverified {
+		_, err := replacement.Removed(tx, volume, nodes, everywhere)
+		if r := records.Get(tx.View, volume); r != nil && r.Node.ID != "" && !r.Unverified {
 			return nil, err // the home stays, for example during a move
 		}
 		return effect, err
@@ -159,7 +161,7 @@ func (w *simulatedSwarm) prune() {
 	s.mu.Unlock()
 	var pruned []string
 	for _, volume := range names {
-		if volumes.IsNeeded(view, n.id, volume) {
+		if dataspec.IsNeeded(view, n.id, volume) {
 			continue
 		}
 		if isNamed(view, volume) {
@@ -196,14 +198,14 @@ func (w *simulatedSwarm) restore() {
 		return
 	}
 	w.command("restore the records", func(tx *store.Tx) (func(), error) {
-		for _, r := range slices.Collect(volumes.All(tx.View)) {
-			if err := volumes.Delete(tx, r.Name); err != nil {
+		for _, r := range slices.Collect(records.All(tx.View)) {
+			if err := records.Delete(tx, r.Name); err != nil {
 				return nil, err
 			}
 		}
-		for r := range volumes.All(w.backup) {
+		for r := range records.All(w.backup) {
 			r.MarkRestored(time.Now())
-			if err := volumes.Put(tx, r); err != nil {
+			if err := records.Put(tx, r); err != nil {
 				return nil, err
 			}
 		}

@@ -5,7 +5,8 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -21,7 +22,8 @@ func (r *invariants) checkSilence(view *store.View, old, t *swarmv1.Task) []stri
 		r.counts[tasksKept]++
 		delete(r.stopRequested, t.GetId())
 	}
-	n, s := view.Nodes.Get(t.GetNodeId()), view.Services.Get(t.GetServiceId())
+	n := view.Nodes.Get(t.GetNodeId())
+	s := view.Services.Get(t.GetServiceId())
 	isGivenUp := tasks.Running(t) && tasks.Kept(old) && !tasks.Kept(t)
 	// An update or a drain may have planned its stop just before the node went down.
 	isSettled := tasks.UpToDate(s, t) && tasks.Availability(n) != swarmv1.NodeSpec_DRAIN
@@ -29,11 +31,11 @@ func (r *invariants) checkSilence(view *store.View, old, t *swarmv1.Task) []stri
 	if !isGivenUp || !wasSilent || n == nil || global(t) || !tasks.Counts(s, t) {
 		return nil
 	}
-	if _, wasDisplaced := r.displaced[t.GetId()]; wasDisplaced || volumes.Displaced(view, old) {
+	if _, wasDisplaced := r.displaced[t.GetId()]; wasDisplaced || tasksite.Displaced(view, old) {
 		return nil
 	}
 	for other := range view.Tasks.BySlot(t.GetServiceId(), t.GetSlot()) {
-		if other.GetId() != t.GetId() && tasks.Wanted(other) && volumes.HasStarted(other) {
+		if other.GetId() != t.GetId() && tasks.Wanted(other) && records.HasStarted(other) {
 			return nil
 		}
 	}

@@ -9,23 +9,27 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
-// staleAfter is two intervals of the stack's standby, and a minute.
-const staleAfter = 80 * time.Second
+const (
+	// staleAfter is two intervals of the stack's standby, and a minute.
+	staleAfter = 80 * time.Second
+)
 
 // The counts that each run of many lives with automatic failovers must have.
 const (
 	switched = "automatic failovers of volumes"
 	vouched  = "renewals by a witness"
 	reopened = "fences that opened again"
+	// confirmed is not among them, because clients write each second.
+	confirmed = "standbys confirmed without a copy"
 )
 
-// site is a stack with skep.failover=auto, as its clients see it. There is a client beside each node, so that each side of
+// site is a stack with an automatic failover, as its clients see it. There is a client beside each node, so that each side of
 // a cut has one. The storage's mu guards all fields.
 type site struct {
 	*storage
@@ -34,7 +38,11 @@ type site struct {
 	acknowledged map[string][]*write      // by volume
 	outage       time.Duration            // for how long, in sum, some service had no task that served
 	failovers    int                      // of volumes
-	isManual     bool                     // a user is asking for a failover
+	hasAsked     bool                     // a user has asked for a failover
+	gaps         int                      // how often the managers have lost their majority
+	failover     string                   // the label skep.failover between the episodes
+	lease        time.Duration            // the length that it stands for
+	longestLease time.Duration            // that a user has asked for, or a restart may have caused
 	withData     map[string]bool          // the results of hasData, by task ID
 	// unprotected has the tasks that a user has failed over from although skep reported no lease for them.
 	unprotected map[string]bool
@@ -87,6 +95,9 @@ func (s *site) checkAtHome(e *fencedEngine, t *swarmv1.Task, does string) {
 
 // hasData is false for the first task with an anonymous volume, until its node has reported that volume. s.mu is held.
 func (s *site) hasData(t *swarmv1.Task) bool {
+	if len(mountsOf(t)) == 0 {
+		return false
+	}
 	volume := mountsOf(t)[0].volume
 	if s.assignments[t.GetId()].promises[volume].bound || s.isHome(t.GetNodeId(), volume) {
 		s.withData[t.GetId()] = true
@@ -95,12 +106,15 @@ func (s *site) hasData(t *swarmv1.Task) bool {
 }
 
 // onFailover is called when a round has become the current data of a volume. s.mu is held.
-func (s *site) onFailover(volume, from string, round *standbyCopy) {
+func (s *site) onFailover(was *localvolume.Record, round *standbyCopy) {
+	volume := was.Name
+	from := was.Node.ID
 	s.failovers++
-	before, former := s.rules.before, s.engines[from]
+	before := s.rules.before
+	former := s.engines[from]
 	defer s.checkWriters(former)
-	if s.isManual {
-		l := volumes.LeaseOf(before, volume)
+	if s.hasAsked && !was.Move.Automatic {
+		l := records.LeaseOf(before, volume)
 		for t := range before.Tasks.ByNode(from) {
 			s.unprotected[t.GetId()] = l == nil || l.State == localvolume.Offered
 		}
@@ -115,9 +129,11 @@ func (s *site) onFailover(volume, from string, round *standbyCopy) {
 			}
 		}
 	}
-	switch age := former.renewed.Sub(round.time); {
-	case age > staleAfter:
-		s.rules.violation("bad switch: the copy of %s was %v old at the last contact of %s", volume, age, from)
+	// A home serves for one lease after its last renewal. Without a majority and without its witness, it also serves for the
+	// rest of its lease, and the lag leaves that out.
+	switch lost := s.servedSince(volume, round); {
+	case lost > staleAfter+time.Duration(1+s.gaps)*s.longestLease:
+		s.rules.violation("bad switch: %s has served %s for %v after the time of its copy", from, volume, lost)
 	case extension.ShutdownOf(before.Nodes.Get(from)) != extension.NoShutdown:
 		s.rules.violation("bad switch: writes to %s are given up after a planned stop of %s", volume, from)
 	case !slices.ContainsFunc(slices.Collect(before.Services.All()), asksForAuto):
@@ -125,8 +141,19 @@ func (s *site) onFailover(volume, from string, round *standbyCopy) {
 	}
 }
 
+// servedSince returns the number of seconds in which clients have written to a volume after a round. s.mu is held.
+func (s *site) servedSince(volume string, round *standbyCopy) time.Duration {
+	seconds := map[int64]bool{}
+	for _, w := range s.acknowledged[volume] {
+		if w.at.After(round.time) {
+			seconds[w.at.Unix()] = true
+		}
+	}
+	return time.Duration(len(seconds)) * time.Second
+}
+
 func asksForAuto(s *swarmv1.Service) bool {
-	return s.GetSpec().GetAnnotations().GetLabels()[skeplabel.Failover] == skeplabel.FailoverAuto
+	return skeplabel.FailsOver(s.GetSpec().GetAnnotations())
 }
 
 // unserved returns "" if each service has a task that serves.
@@ -160,7 +187,7 @@ func (s *site) untold(view *store.View) string {
 			}
 		}
 		add(s.home(volume).node, volume, time.Time{})
-		for _, f := range volumes.Failovers(view) {
+		for _, f := range records.Failovers(view) {
 			add(f.From.ID, f.Copies[volume], f.DataTime)
 		}
 		if i := slices.IndexFunc(all, func(w *write) bool { return !found[w] }); i >= 0 {

@@ -16,7 +16,8 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/precheck"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumeapi"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -33,7 +34,8 @@ func TestStacks_keepTheirDataTogether(t *testing.T) {
 	if testing.Short() || *replay != 0 || *newLives != 0 {
 		t.Skip("left out with -short, -seed and -lives")
 	}
-	first, count := cmp.Or(*firstSeed, longtest.Seed()), uint64(8)
+	first := cmp.Or(*firstSeed, longtest.Seed())
+	count := uint64(8)
 	if longtest.Enabled() {
 		count = 1000
 	}
@@ -51,7 +53,7 @@ func TestStacks_keepTheirDataTogether(t *testing.T) {
 			t.Errorf("-first %d -stack-lives 1: %s\nthe transcript is in %s", first+i, result.breaches[0], path)
 		}
 	}
-	for _, what := range []string{"moves finished", "automatic moves finished", failedOver, failedOverAnonymous} {
+	for _, what := range []string{"moves finished", "automatic moves finished", failedOver, failedOverAnonymous, imported, restored, resumed} {
 		if t.Logf("%7d %s", counts[what], what); counts[what] == 0 && *stackLives == 0 {
 			t.Errorf("there were no %s", what)
 		}
@@ -64,10 +66,10 @@ func simulateStacks(t *testing.T, seed uint64) (result outcome) {
 		w := newSimulatedSwarm(seed, t.TempDir)
 		w.until(time.Minute, w.unfinished)
 		w.deployData(3)
-		for range 10 {
+		for range 14 {
 			w.storage.writeAgain()
 			pick(w, w.moveVolume, w.disturbMove, w.drainForAWhile, w.loseHome, w.loseHome, w.elect, w.endTask,
-				func() { w.deployData(1) })()
+				w.importStack, w.restoreStack, w.restoreStack, func() { w.deployData(1) })()
 			w.storage.checkConnections()
 			w.storage.writeAgain()
 			time.Sleep(w.upTo(10 * time.Second))
@@ -158,13 +160,13 @@ func (w *simulatedSwarm) loseHome() {
 	time.Sleep(25 * time.Second)
 	w.storage.writeAgain()
 	view := w.log.committedStore.View()
-	for other := range volumes.All(view) {
-		if other.Node.ID == r.Node.ID && volumes.StandbyOf(view, other.Name) == nil {
+	for other := range records.All(view) {
+		if other.Node.ID == r.Node.ID && records.StandbyOf(view, other.Name) == nil {
 			return
 		}
 	}
 	_ = w.request("fail over "+r.Name, func(ctx context.Context, m *manager) error {
-		_, err := volumeapi.New(m.store, m.engines, nil).FailOver(ctx, &skepv1.FailOverRequest{Volume: r.Name})
+		_, err := volumeapi.New(precheck.Checker{Store: m.store, Engines: m.engines}, nil).FailOver(ctx, &skepv1.FailOverRequest{Volume: r.Name})
 		return err
 	})
 }
@@ -186,7 +188,7 @@ func (s *storage) writeAgain() {
 
 // placedOf returns the records of a stack's volumes that have a home.
 func placedOf(view *store.View, stack string) []*localvolume.Record {
-	return slices.DeleteFunc(slices.Collect(volumes.All(view)), func(r *localvolume.Record) bool {
+	return slices.DeleteFunc(slices.Collect(records.All(view)), func(r *localvolume.Record) bool {
 		return r.Node.ID == "" || !strings.Contains(r.Name, stack)
 	})
 }
@@ -209,13 +211,13 @@ func lacksOneStandby(view *store.View) string {
 	for _, stack := range dataStacks {
 		all := placedOf(view, stack)
 		for _, r := range all {
-			s := volumes.StandbyOf(view, r.Name)
+			s := records.StandbyOf(view, r.Name)
 			if s == nil || len(s.Tokens) != len(all) || s.Node.ID == r.Node.ID || time.Since(s.Time) > time.Minute {
 				return fmt.Sprintf("the standby of %s is %+v", r.Name, s)
 			}
 		}
 	}
-	if n := len(volumes.Standbys(view)); n > len(dataStacks) {
+	if n := len(records.Standbys(view)); n > len(dataStacks) {
 		return fmt.Sprintf("there are %d standbys", n)
 	}
 	return ""

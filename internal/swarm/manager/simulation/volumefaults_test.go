@@ -11,7 +11,8 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -190,7 +191,7 @@ func (w *simulatedSwarm) changePolicy() {
 
 // record returns a random record, or nil. It prefers those that match.
 func (w *simulatedSwarm) record(matches func(*localvolume.Record) bool) *localvolume.Record {
-	all := slices.SortedFunc(volumes.All(w.log.committedStore.View()), func(a, b *localvolume.Record) int {
+	all := slices.SortedFunc(records.All(w.log.committedStore.View()), func(a, b *localvolume.Record) int {
 		return strings.Compare(a.Name, b.Name)
 	})
 	w.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
@@ -234,9 +235,9 @@ func (w *simulatedSwarm) startMove(r *localvolume.Record) {
 	for tries := 0; to == nil || (tries < 3 && (to.id == r.Node.ID || !w.isUp(to))); tries++ {
 		to = w.node()
 	}
-	req := volumes.MoveRequest{Volume: r.Name, To: to.id, Replace: w.rng.IntN(6) == 0}
+	req := replacement.MoveRequest{Volume: r.Name, To: to.id, Replace: w.rng.IntN(6) == 0}
 	w.command(fmt.Sprintf("move %s to %s, replace: %v", r.Name, to.id, req.Replace), func(tx *store.Tx) (func(), error) {
-		_, _, err := volumes.StartMove(tx, req)
+		_, _, err := replacement.StartMove(tx, req)
 		return nil, err
 	})
 }
@@ -320,7 +321,7 @@ func (w *simulatedSwarm) disturbMove() {
 func (w *simulatedSwarm) awaitPhase(volume string, phase int) *localvolume.Record {
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); {
 		time.Sleep(w.upTo(20 * time.Millisecond))
-		r := volumes.Get(w.log.committedStore.View(), volume)
+		r := records.Get(w.log.committedStore.View(), volume)
 		if r == nil || r.Move == nil {
 			return nil
 		}
@@ -343,7 +344,7 @@ func (w *simulatedSwarm) reboot(n *node) {
 func (w *simulatedSwarm) cancelMove() {
 	if r := w.record(func(r *localvolume.Record) bool { return r.Move != nil }); r != nil {
 		w.command("cancel the move of "+r.Name, func(tx *store.Tx) (func(), error) {
-			return nil, volumes.CancelMove(tx, r.Name, time.Now())
+			return nil, replacement.Cancel(tx, r.Name, time.Now())
 		})
 	}
 }
@@ -365,7 +366,7 @@ func (w *simulatedSwarm) giveUp() {
 		return
 	}
 	w.command("give up "+r.Name, func(tx *store.Tx) (func(), error) {
-		return func() { w.storage.onGiveUp(r.Name) }, volumes.GiveUp(tx, r.Name, time.Now())
+		return func() { w.storage.onGiveUp(r.Name) }, replacement.GiveUp(tx, r.Name, time.Now())
 	})
 }
 
@@ -379,7 +380,7 @@ func (w *simulatedSwarm) useCopy() {
 	found, _ := leader.engines.Inspect(context.Background(), node, r.Name) // the command also works without an answer
 	w.command(fmt.Sprintf("use %s on %s", r.Name, node), func(tx *store.Tx) (func(), error) {
 		effect := func() { w.storage.settle(r.Name, node); w.storage.counts["uses of a copy"]++ }
-		return effect, volumes.Use(tx, r.Name, node, found, time.Now())
+		return effect, replacement.Use(tx, r.Name, node, found, time.Now())
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -30,8 +30,8 @@ const maxRetryDelay = 16 * time.Minute
 // so often that its next attempt comes later: until then, the task shows the last failure.
 func (w *simulatedSwarm) convergenceLimit() time.Duration {
 	limit := 20 * time.Minute // an update that tolerates closed ports waits two minutes on each node
-	for r := range volumes.All(w.log.committedStore.View()) {
-		if at := volumes.RetryAt(r, time.Now()); !at.IsZero() {
+	for r := range records.All(w.log.committedStore.View()) {
+		if at := records.RetryAt(r, time.Now()); !at.IsZero() {
 			limit = max(limit, min(time.Until(at), maxRetryDelay)+time.Minute)
 		}
 	}
@@ -51,7 +51,7 @@ func (w *simulatedSwarm) unsettled(view *store.View) string {
 
 // unfinishedVolumes returns a move that goes on, or a task with volumes that waits without a true reason.
 func (w *simulatedSwarm) unfinishedVolumes(view *store.View) string {
-	for r := range volumes.All(view) {
+	for r := range records.All(view) {
 		if r.Move != nil {
 			return fmt.Sprintf("the move of %s is still %s", r.Name, r.Move.Phase)
 		}
@@ -96,7 +96,7 @@ func (w *simulatedSwarm) hasTrueReason(view *store.View, t *swarmv1.Task) bool {
 		return len(w.storage.holders(m[1])) > 1 || w.homeOf(m[1]).disturbed
 	}
 	if m := vanished.FindStringSubmatch(reason); m != nil {
-		r := volumes.Get(view, m[1])
+		r := records.Get(view, m[1])
 		if r == nil || r.State != localvolume.Missing {
 			return false
 		}
@@ -199,7 +199,7 @@ func (w *simulatedSwarm) cannotRunOn(view *store.View, t *swarmv1.Task, n *swarm
 
 // isShared reports whether another service mounts a volume of t, and so has a say in its move.
 func isShared(view *store.View, t *swarmv1.Task) bool {
-	users := volumes.Users(view)
+	users := records.Users(view)
 	return slices.ContainsFunc(mountsOf(t), func(m mount) bool {
 		return len(users[m.volume]) > 1
 	})
@@ -240,14 +240,14 @@ func meetsConstraints(t *swarmv1.Task, n *swarmv1.Node) bool {
 
 // lacksToken reports whether the copy on a node cannot show that it is the recorded one.
 func (w *simulatedSwarm) lacksToken(view *store.View, node, volume string) bool {
-	r := volumes.Get(view, volume)
+	r := records.Get(view, volume)
 	return r != nil && (r.Token == "" || w.copyOn(node, volume).token != r.Token)
 }
 
 // isDisplaced reports whether a task may have to stop for the move of a volume, or because its home has changed.
 func isDisplaced(view *store.View, t *swarmv1.Task) bool {
 	return slices.ContainsFunc(mountsOf(t), func(m mount) bool {
-		r := volumes.Get(view, m.volume)
+		r := records.Get(view, m.volume)
 		if r == nil {
 			return false
 		}
@@ -265,7 +265,7 @@ func keepsPlaceForFirst(view *store.View, t *swarmv1.Task, n *swarmv1.Node) bool
 	}
 	isFurther := t.GetSlot() > 1 && !skeplabel.SharesData(t.GetServiceAnnotations())
 	return isFurther && slices.ContainsFunc(mountsOf(t), func(m mount) bool {
-		r := volumes.Get(view, m.volume)
+		r := records.Get(view, m.volume)
 		return m.writes && !m.perSlot && r != nil && r.Node.ID == n.GetId()
 	})
 }

@@ -33,6 +33,16 @@ func find(view *store.View, s *swarmv1.Service, name string) *swarmv1.Service {
 	return view.Services.ByName(name)
 }
 
+// Awaited returns the services that a replacement of a task of s waits for. Jobs are not among them.
+func Awaited(view *store.View, s *swarmv1.Service) (all []*swarmv1.Service) {
+	for _, name := range namesOf(s) {
+		if before := find(view, s, name); before != nil && !tasks.IsJob(before) {
+			all = append(all, before)
+		}
+	}
+	return all
+}
+
 // Confirmed reports whether the node of a task has had the chance to correct its stored status. After a power cut,
 // the store still shows the tasks of machines that are off as running.
 type Confirmed func(*swarmv1.Task) bool
@@ -102,7 +112,7 @@ func reasonOf(view *store.View, s *swarmv1.Service, isNew bool) extension.Wait {
 			if tasks.JobFailed(before, view.Tasks.ByService(before.GetId())) {
 				return extension.ServiceWait("job %s to complete, but its last run has failed", fullName)
 			}
-			if !isComplete(view, before) {
+			if !IsComplete(view, before) {
 				return extension.ServiceWait("job %s to complete", fullName)
 			}
 		case !hasReadyTask(view, before, anyVersion):
@@ -164,8 +174,8 @@ func hasSuccessor(view *store.View, t *swarmv1.Task) bool {
 	return false
 }
 
-// isComplete reports whether the run of a job is complete, given that it has not failed.
-func isComplete(view *store.View, job *swarmv1.Service) bool {
+// IsComplete reports whether the run of a job is complete, given that it has not failed.
+func IsComplete(view *store.View, job *swarmv1.Service) bool {
 	var complete uint64
 	for t := range view.Tasks.ByService(job.GetId()) {
 		switch {

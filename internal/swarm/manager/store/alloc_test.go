@@ -1,3 +1,7 @@
+// make test-race compiles without inlining, and such code allocates more than a release does.
+
+//go:build !race
+
 package store_test
 
 import (
@@ -7,10 +11,6 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
-
-type instant struct{}
-
-func (instant) Propose(_ *swarmv1.InternalRaftRequest, done func(uint64, error)) { done(1, nil) }
 
 func TestStore_allocatesLittle(t *testing.T) {
 	s := store.New()

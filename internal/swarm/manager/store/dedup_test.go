@@ -13,6 +13,10 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
+type instant struct{}
+
+func (instant) Propose(_ *swarmv1.InternalRaftRequest, done func(uint64, error)) { done(1, nil) }
+
 // reportedStatus returns a status as the dispatcher stores it: each has its own copies of all parts.
 func reportedStatus(n int) *swarmv1.TaskStatus {
 	return &swarmv1.TaskStatus{

@@ -42,6 +42,9 @@ type Capabilities struct {
 	StackData bool
 	// Leases is set if the node supports the service label skep.failover.
 	Leases bool
+	// LeaseReports is set if the node reports how long it has vouched, and removes the copies that moves have left. As the
+	// leader, it counts the lag of standbys. It also supports a duration in the label skep.failover.
+	LeaseReports bool
 	// PrivateRecords is set if the node, as a manager, marks its requests that write private records.
 	PrivateRecords bool
 	// MovesVolumes is set if managers can copy volumes from and to the node.
@@ -69,6 +72,7 @@ const (
 	pluginTmpfs         = "Tmpfs option"
 	pluginVolumeMoves   = "Volume moves"
 	pluginHistory       = "Deploy history"
+	pluginLeaseReports  = "Lease reports"
 	pluginPrivate       = "Private records"
 	pluginNetwork       = "Network"
 	pluginTunnelAddress = "Network address"
@@ -125,6 +129,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.TmpfsOwner = true
 	case kind == pluginHistory && name == "skep":
 		c.History = true
+	case kind == pluginLeaseReports && name == "skep":
+		c.LeaseReports = true
 	case kind == pluginPrivate && name == "skep":
 		c.PrivateRecords = true
 	case kind == pluginVolumeMoves && name == "skep":
@@ -164,6 +170,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.ReadSocket, pluginTaskSocket, skeplabel.SocketRead)
 	add(c.TmpfsOwner, pluginTmpfs, "owner")
 	add(c.History, pluginHistory, "skep")
+	add(c.LeaseReports, pluginLeaseReports, "skep")
 	add(c.PrivateRecords, pluginPrivate, "skep")
 	add(c.MovesVolumes, pluginVolumeMoves, "skep")
 	add(c.Networks, pluginNetwork, CarrierSkep)

@@ -1,6 +1,10 @@
 package extension
 
-import swarmv1 "github.com/skep/skep/api/swarm/v1"
+import (
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
 
 // Disk is what a node reports about its engine's disk. It has no numbers, so that managers store a new
 // description only when the disk becomes nearly full, or has space again.
@@ -39,4 +43,18 @@ func (d Disk) Remedy() string {
 	}
 	return "Start skep daemon there with --image-gc-threshold 80% to remove old images of services, " +
 		"or see docker system df and free space."
+}
+
+const pluginBrokenDisk = "Broken disk"
+
+// BrokenDiskPlugin returns the plugin with which a home reports that it cannot write to some data under a lease.
+func BrokenDiskPlugin(leaseID string) *swarmv1.PluginDescription {
+	return &swarmv1.PluginDescription{Type: pluginBrokenDisk, Name: leaseID}
+}
+
+// HasBrokenDisk reports whether the description of a node has the BrokenDiskPlugin of a lease.
+func HasBrokenDisk(d *swarmv1.NodeDescription, leaseID string) bool {
+	return slices.ContainsFunc(d.GetEngine().GetPlugins(), func(p *swarmv1.PluginDescription) bool {
+		return p.GetType() == pluginBrokenDisk && p.GetName() == leaseID
+	})
 }

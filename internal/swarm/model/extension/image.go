@@ -15,6 +15,12 @@ func ResolvedImage(c *swarmv1.ContainerSpec) *swarmv1.ResolvedImage {
 	return ImageRecord(c)
 }
 
+// IsUnpublished reports whether the image of a spec is known to be in no registry, so that only nodes have it.
+func IsUnpublished(c *swarmv1.ContainerSpec) bool {
+	image := ResolvedImage(c)
+	return image != nil && image.GetDigest() == ""
+}
+
 // AwaitsImage reports whether the name in a spec could not be resolved when the spec was stored, and is to be
 // resolved when the first task gets an image.
 func AwaitsImage(c *swarmv1.ContainerSpec) bool {

@@ -53,6 +53,8 @@ type TaskNotes struct {
 	ExistingVolumes string
 	// Homes has the volumes and directories that bind the task to its node.
 	Homes Tokens
+	// HasMovedData is set if some of that data has come from another node, so that its program has nothing to create.
+	HasMovedData bool
 	// NewPaths has the directories that were given up, which the node creates. They have no tokens.
 	NewPaths Tokens
 	// Anonymous maps targets to the names of the anonymous volumes that outlive the task.
@@ -116,6 +118,7 @@ const (
 	indexDrainedNode  = "skep.drained"
 	indexLeftNode     = "skep.left"
 	indexAwayFromHome = "skep.away"
+	indexMovedData    = "skep.moved-data"
 )
 
 // NotesOf returns the notes of a task.
@@ -183,6 +186,8 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 		n.DrainedNode = e.GetVal()
 	case indexAwayFromHome:
 		n.AwayFromHome = true
+	case indexMovedData:
+		n.HasMovedData = true
 	case indexLeftNode:
 		n.LeftNode = e.GetVal()
 	default:
@@ -230,6 +235,7 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 	add(n.Anonymous != "", indexAnonymous, string(n.Anonymous))
 	add(n.DrainedNode != "", indexDrainedNode, n.DrainedNode)
 	add(n.AwayFromHome, indexAwayFromHome, "yes")
+	add(n.HasMovedData, indexMovedData, "yes")
 	add(n.LeftNode != "", indexLeftNode, n.LeftNode)
 	old := t.GetAnnotations()
 	t.Annotations = &swarmv1.Annotations{Name: old.GetName(), Labels: old.GetLabels(), Indices: entries}

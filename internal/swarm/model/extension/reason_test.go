@@ -16,8 +16,10 @@ import (
 // refusal returns the scheduler's message for a task that does not fit on any node.
 func refusal(t *testing.T, task *swarmv1.Task) string {
 	t.Helper()
-	task.Id, task.ServiceId = "t", "s"
-	nodes, group := nodeset.New(), nodeset.NewGroup(task, nil, nodeset.Spread)
+	task.Id = "t"
+	task.ServiceId = "s"
+	nodes := nodeset.New()
+	group := nodeset.NewGroup(task, nil, nodeset.Spread)
 	node := &swarmv1.Node{
 		Id: "n", Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY},
 		Description: &swarmv1.NodeDescription{Resources: &swarmv1.Resources{MemoryBytes: 1}},
@@ -61,7 +63,10 @@ func TestPendingReason(t *testing.T) {
 
 // The messages are those of Docker Engine 20.10 and 29, and of skep's agent.
 func TestFailureReason(t *testing.T) {
-	const failed, rejected = swarmv1.TaskState_FAILED, swarmv1.TaskState_REJECTED
+	const (
+		failed   = swarmv1.TaskState_FAILED
+		rejected = swarmv1.TaskState_REJECTED
+	)
 	exit := func(code int, cause string) string { return (&executor.ExitError{Code: code, Cause: cause}).Error() }
 	start := func(format string, args ...any) string {
 		return "starting container failed: " + fmt.Sprintf(format, args...)

@@ -1,6 +1,10 @@
 package extension
 
-import swarmv1 "github.com/skep/skep/api/swarm/v1"
+import (
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+)
 
 // Shutdown is what a node reports while its machine shuts down. Its first description after the boot lacks it.
 type Shutdown string
@@ -29,4 +33,16 @@ func ShutdownOf(n *swarmv1.Node) Shutdown {
 // Plugin returns the stage as a plugin, to be added to those of the node's engine.
 func (s Shutdown) Plugin() *swarmv1.PluginDescription {
 	return &swarmv1.PluginDescription{Type: pluginShutdown, Name: string(s)}
+}
+
+const pluginRestart = "Restart"
+
+// RestartPlugin returns the plugin with which a home reports that its skep is about to stop, while its tasks run on.
+func RestartPlugin() *swarmv1.PluginDescription {
+	return &swarmv1.PluginDescription{Type: pluginRestart, Name: "skep"}
+}
+
+// IsRestarting reports whether the description of a node has the RestartPlugin.
+func IsRestarting(d *swarmv1.NodeDescription) bool {
+	return slices.ContainsFunc(d.GetEngine().GetPlugins(), func(p *swarmv1.PluginDescription) bool { return p.GetType() == pluginRestart })
 }

@@ -61,7 +61,8 @@ func Notes(recorded, restored *swarmv1.ServiceSpec) (notes []string) {
 // A directory that no service has written to is a part of its release, as with a folder for each release. So it does go
 // back, if the earlier one is still at the same home.
 func (p Present) keepPaths(s, present *swarmv1.Service) {
-	before, now := localvolume.ProjectPlaces(s.GetSpec()), localvolume.ProjectPlaces(present.GetSpec())
+	before := localvolume.ProjectPlaces(s.GetSpec())
+	now := localvolume.ProjectPlaces(present.GetSpec())
 	listed := append(skeplabel.DataPaths.In(labelsOf(s)), skeplabel.DataPaths.In(labelsOf(present))...)
 	delete(labelsOf(s), string(skeplabel.DataPaths))
 	for _, m := range s.GetSpec().GetTask().GetContainer().GetMounts() {

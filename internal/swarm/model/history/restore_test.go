@@ -12,7 +12,9 @@ import (
 
 // specOf returns a spec with two replicas from words: constraints, labels, and sources of mounts.
 func specOf(words string) *swarmv1.ServiceSpec {
-	container, placement, labels := &swarmv1.ContainerSpec{}, &swarmv1.Placement{}, map[string]string{}
+	container := &swarmv1.ContainerSpec{}
+	placement := &swarmv1.Placement{}
+	labels := map[string]string{}
 	for word := range strings.FieldsSeq(words) {
 		switch name, value, isLabel := strings.Cut(word, "="); {
 		case strings.HasPrefix(word, "node."):
@@ -33,7 +35,10 @@ func specOf(words string) *swarmv1.ServiceSpec {
 }
 
 func TestRestore_changesNeitherThePlaceOfDataNorItsProtection(t *testing.T) {
-	const leave, paths = " skep.volume-policy=leave", " skep-deploy.data-paths="
+	const (
+		leave = " skep.volume-policy=leave"
+		paths = " skep-deploy.data-paths="
+	)
 	project := func(dir string) string {
 		return ` skep-deploy.paths={"Places":{"db":{"Source":"` + dir + `"}}}` + paths + `["` + dir + `"]`
 	}

@@ -18,6 +18,7 @@ import (
 // [*TargetError].
 type Engines interface {
 	Standbys
+	Imports
 	// Inventories returns the last known volumes of each node with an engine that managers may read, also
 	// of nodes that are down. It does not block. The result must not be modified.
 	Inventories() map[string]Inventory
@@ -26,6 +27,9 @@ type Engines interface {
 	// Inspect asks a node for the present facts of a volume. The node gives local data a token if it has none. The
 	// error is ErrNoDirectories if the node will never answer for a directory.
 	Inspect(ctx context.Context, node, volume string) (Facts, error)
+	// Define creates a volume with driver options on a node, unless the node has it. The error is a conflict if the node has
+	// that volume with other options.
+	Define(ctx context.Context, node string, d Definition) error
 	// Retire takes a token away from a named volume, if the volume still has that token.
 	Retire(ctx context.Context, node, volume, token string) error
 	// IsEmpty reports whether a volume has no files. A volume that does not exist is empty.
@@ -34,17 +38,39 @@ type Engines interface {
 	Usage(ctx context.Context, node, volume string, limit int64) (Usage, error)
 	// ProvideImage gets the image of a service to a node, from its registry or from another node.
 	ProvideImage(ctx context.Context, node string, s *swarmv1.Service) error
+	// ImageHolders returns the nodes that answer and have the image of a service, if that is in no registry. It does not block.
+	ImageHolders(s *swarmv1.Service) []string
 	// Copy copies a volume to the staging area of another node, verifies it, and syncs it to disk. A pass that is not
 	// live fails if a container uses the source, or if the source changes meanwhile. progress is called with the bytes
 	// copied so far.
 	Copy(ctx context.Context, volume, from, to string, pass Pass, progress func(copied int64)) error
 	// Install atomically replaces the contents of a node's volume by the staged data, and creates the volume
 	// if necessary. It fails if a running container uses the volume. The volume loses its token. If Install returns
-	// nil, the data survives a power cut.
-	Install(ctx context.Context, node, volume, attempt string) error
+	// nil, the data survives a power cut. older is the path that keeps the former files, or empty.
+	Install(ctx context.Context, node, volume, attempt string) (older string, err error)
 	// Discard removes the staged data of an attempt, if there is any. The attempt installs nothing afterwards.
 	// With the ID of a standby for the volume, and no attempt, it removes what the home keeps between rounds.
 	Discard(ctx context.Context, node, volume, attempt string) error
+}
+
+// Imports is the part of Engines that works on data which a request has staged on a node: an archive, or an older copy.
+// attempt identifies that data. It outlasts a restart of the node.
+type Imports interface {
+	// CheckImport returns an error if it is known that CommitImport would fail. With mayBeUsed, containers may still run.
+	CheckImport(ctx context.Context, node, attempt string, parts []Part, mayBeUsed bool) error
+	// CommitImport replaces the data of the parts, and returns Installed.Older. While a part is in use, it changes
+	// nothing. It can be repeated, and then does what is left.
+	CommitImport(ctx context.Context, node, attempt string, parts []Part) (older map[string]string, err error)
+	// DiscardImport removes what is left of an attempt.
+	DiscardImport(ctx context.Context, node, attempt string, parts []Part) error
+}
+
+// Part is a volume or a path that an import replaces. Nodes get it as JSON.
+type Part struct {
+	// From is its name in the archive, or the name of the older copy.
+	Name, From string
+	// SetsAside lets the import rename the files that are at a path. Without it, the path must have none.
+	SetsAside bool
 }
 
 // Pass is one Copy of an attempt. Nodes before release 0.3.0 know neither Live nor Continues.
@@ -131,8 +157,12 @@ type Usage struct {
 	CannotReceive string
 	// UserMapping is the engine's userns-remap, "off", or empty if the node does not tell.
 	UserMapping string
-	// Path is where a directory or a file is, without symbolic links. It is empty for a volume.
+	// IsBusy is set if Immovable only names a running container.
+	IsBusy bool
+	// Path is where the files are, without symbolic links. It is empty for a volume that has them in the engine's directory.
 	Path string
+	// OlderBase is the argument of OlderPath for the older copies of Path. Nodes of release 0.4.0 leave it empty.
+	OlderBase string
 }
 
 // TargetError is a failure of a move that is due to its target.

@@ -1,8 +1,11 @@
 package localvolume
 
 import (
+	"cmp"
 	"slices"
 	"time"
+
+	"github.com/skep/skep/internal/lib/words"
 )
 
 // The kinds of the resources that hold a Lease and a Failover, as JSON. The JSON names and values must not change.
@@ -11,8 +14,25 @@ const (
 	FailoverKind = "skep.failed-over"
 )
 
-// LeaseTime is how long a home may serve after it has asked for a renewal. Nodes of all releases must agree on it.
+// LeaseTime is how long a home may serve after it has asked for a renewal, with skep.failover=auto. Nodes of all releases
+// must agree on it.
 const LeaseTime = 50 * time.Second
+
+// WaitFor returns how long a leader waits until a renewal of some length has expired. The margin covers the second that a
+// node may take to set a fence, and clocks whose rates differ by 4 %.
+func WaitFor(length time.Duration) time.Duration { return length + time.Second + length/25 }
+
+// MaxLag returns for how long the lease of a home may have been renewed after the start of its last sync, if the standby is
+// to take over by itself. interval is the time between two syncs.
+func MaxLag(interval time.Duration) time.Duration { return 2*interval + time.Minute }
+
+// LeaseReport is a node's answer to Standbys.ReadLeases. Nodes send it as JSON, and those before release 0.5.0 send none.
+type LeaseReport struct {
+	// Vouched says for how long the node has renewed a lease in place of the managers since the last sync, by its ID.
+	Vouched map[string]time.Duration `json:",omitempty"`
+	// Silence says for how long the home of a lease has certainly not asked this node to vouch, by the ID of the lease.
+	Silence map[string]time.Duration `json:",omitempty"`
+}
 
 // Lease is the right of a home to serve some data, which its standby may take over once the lease has expired.
 // docs/design/failover.md has the rules.
@@ -25,8 +45,15 @@ type Lease struct {
 	// Volumes is sorted.
 	Volumes []string   `json:"volumes"`
 	State   LeaseState `json:"state"`
-	// LastContact is when Witness has first confirmed the revocation. Nobody has renewed the lease since.
+	// Length is that of a renewal. Zero stands for skep.failover=auto, with LeaseTime.
+	Length time.Duration `json:"length,omitempty"`
+	// FormerLength is set from a change of Length until the home has confirmed the change. It is the longest renewal that
+	// the home may have got before.
+	FormerLength time.Duration `json:"formerLength,omitempty"`
+	// LastContact is when the first wait has begun; see WaitsFromRenewal. Nobody has renewed the lease since.
 	LastContact time.Time `json:"lastContact,omitzero"`
+	// Vouched is what Witness has reported with that confirmation; see LeaseReport.
+	Vouched time.Duration `json:"vouched,omitempty"`
 	// Error says why the last attempt to leave the present state has failed.
 	Error string `json:"error,omitempty"`
 	// IsManual is set once a user has begun the failover, so that the leader does not try the same.
@@ -38,6 +65,28 @@ func (l *Lease) HasSameTerms(other *Lease) bool {
 	hasSameNodes := l.Home.ID == other.Home.ID && l.Witness.ID == other.Witness.ID
 	return hasSameNodes && l.Standby == other.Standby && slices.Equal(l.Volumes, other.Volumes)
 }
+
+// Longest returns the length of the longest renewal that the home may have.
+func (l *Lease) Longest() time.Duration { return max(cmp.Or(l.Length, LeaseTime), l.FormerLength) }
+
+// Wait returns how long a leader waits until the lease has expired.
+func (l *Lease) Wait() time.Duration { return WaitFor(l.Longest()) }
+
+// WaitText returns the rough length of the wait for people.
+func (l *Lease) WaitText() string {
+	if l.Longest() == LeaseTime {
+		return "a minute"
+	}
+	return words.Duration(l.Longest())
+}
+
+// WaitsFromRenewal reports whether the wait begins at the last renewal, and not at the revocation. That needs a lease that only
+// the leader and the witness have renewed, because only these two note the time.
+func (l *Lease) WaitsFromRenewal() bool { return l.Length > 0 && l.FormerLength == 0 }
+
+// MaxLoss returns the longest period of writes that an automatic failover gives up. A home that is cut off still serves for
+// the length of its last renewal.
+func (l *Lease) MaxLoss(interval time.Duration) time.Duration { return MaxLag(interval) + l.Longest() }
 
 // IsRevoked reports whether the managers have stopped renewing the lease. It may have expired since.
 func (l *Lease) IsRevoked() bool { return l.State == Revoked || l.State == Expired }
@@ -57,11 +106,14 @@ const (
 type Failover struct {
 	ID string `json:"id"`
 	// Owner is Record.OwnerText.
-	Owner       string    `json:"owner"`
-	From        Node      `json:"from"`
-	To          Node      `json:"to"`
-	At          time.Time `json:"at"`
-	IsAutomatic bool      `json:"isAutomatic,omitempty"`
+	Owner       string        `json:"owner"`
+	From        Node          `json:"from"`
+	To          Node          `json:"to"`
+	At          time.Time     `json:"at"`
+	IsAutomatic bool          `json:"isAutomatic,omitempty"`
+	Cause       FailoverCause `json:"cause,omitempty"`
+	// IsLossless is set if the standby has got a last sync after the writers had stopped.
+	IsLossless bool `json:"isLossless,omitempty"`
 	// DataTime is the time of the standby. It lacks the later writes.
 	DataTime time.Time `json:"dataTime"`
 	// LastContact is that of the lease, or zero without one.
@@ -69,6 +121,9 @@ type Failover struct {
 	// Copies has the volumes of which From may still have such writes. Each value is the present name or path of that
 	// copy, or empty until From has returned.
 	Copies map[string]string `json:"copies,omitempty"`
+	// IsInRecords is set if Copies only repeats what the records of the volumes say. Earlier releases keep the new name of
+	// a copy only here, and drop this field.
+	IsInRecords bool `json:"isInRecords,omitempty"`
 }
 
 // FailoverNews is how long a failover is reported even if it has left no writes behind.

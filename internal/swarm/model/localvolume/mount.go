@@ -75,6 +75,25 @@ func MountsOfSlot(s *swarmv1.Service, slot uint64) []Mount {
 	return append(named, anonymousMounts(s, s.GetSpec().GetTask(), AnonymousOf(s, strconv.FormatUint(slot, 10)))...)
 }
 
+// MaxSlots limits the replicas that are examined for data of their own. A service that is scaled to zero may have had any
+// number.
+const MaxSlots = 1000
+
+// SlotWith returns the first slot of s in which a new task would mount a volume, and that mount.
+func SlotWith(s *swarmv1.Service, name string) (slot uint64, m Mount, found bool) {
+	count := min(cmp.Or(s.GetSpec().GetReplicated().GetReplicas(), MaxSlots), MaxSlots)
+	for slot := FirstSlot(s); slot < FirstSlot(s)+count; slot++ {
+		all := MountsOfSlot(s, slot)
+		if i := slices.IndexFunc(all, func(m Mount) bool { return m.Name == name }); i >= 0 {
+			return slot, all[i], true
+		}
+		if len(s.GetAnonymousVolumes()) == 0 && !slices.ContainsFunc(all, func(m Mount) bool { return m.PerSlot }) {
+			break
+		}
+	}
+	return 0, Mount{}, false
+}
+
 // mounts leaves out volumes with a name that depends on the node or the task, because no later task on
 // another node could expect their data.
 func mounts(
@@ -288,4 +307,23 @@ type Settings struct {
 // Waits reports whether the tasks of s wait for their data, instead of starting without it.
 func (c Settings) Waits(s *swarmv1.Service) bool {
 	return cmp.Or(skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()), c.Policy) != skeplabel.VolumeLeave
+}
+
+// MountsOfSlots returns the local volumes and paths of all replicas of a service.
+func MountsOfSlots(s *swarmv1.Service) []Mount {
+	first := FirstSlot(s)
+	all := MountsOfSlot(s, first)
+	isPerSlot := func(m Mount) bool { return m.PerSlot }
+	if !slices.ContainsFunc(all, isPerSlot) && len(s.GetAnonymousVolumes()) == 0 {
+		return all
+	}
+	slots := min(cmp.Or(s.GetSpec().GetReplicated().GetReplicas(), MaxSlots), MaxSlots)
+	for slot := first + 1; slot < first+slots; slot++ {
+		for _, m := range MountsOfSlot(s, slot) {
+			if m.PerSlot {
+				all = append(all, m)
+			}
+		}
+	}
+	return all
 }

@@ -48,6 +48,9 @@ type Record struct {
 	Target string `json:"target,omitempty"`
 	// Copies are the copies on other nodes that are not current. In the state Ambiguous, one of them may be.
 	Copies []Copy `json:"copies,omitempty"`
+	// Renamed are the older copies that an installation has given another name, on any node. They have a list of their
+	// own, because earlier releases take each entry of Copies for a volume with the record's name.
+	Renamed []Copy `json:"renamed,omitempty"`
 	// Candidates are the IDs of the nodes on which a task may start, in the states without a home. In the state
 	// New, it is empty if any node will do.
 	Candidates []string `json:"candidates,omitempty"`
@@ -100,9 +103,11 @@ func (n Node) String() string {
 	return n.Hostname
 }
 
-// Copy is a volume of the same name on another node.
+// Copy is data of a volume that is not the current data.
 type Copy struct {
-	Node   Node       `json:"node"`
+	Node Node `json:"node"`
+	// Place is the volume or the path that has the copy on Node. It is empty until Node has confirmed the copy.
+	Place  string     `json:"place,omitempty"`
 	Origin CopyOrigin `json:"origin"`
 	// Service is the name of the service that uses a Separate copy.
 	Service string    `json:"service,omitempty"`
@@ -114,6 +119,11 @@ type Copy struct {
 	Attempt   string `json:"attempt,omitempty"`
 	// Token is the token that the copy had as the current one, until its node has retired it.
 	Token string `json:"token,omitempty"`
+	// Removing is set before Node is asked to remove a Moved copy. That request may still arrive, so the copy must not
+	// become current.
+	Removing bool `json:"removing,omitempty"`
+	// Declined is set once Node has failed to make a standby from this Moved copy.
+	Declined bool `json:"declined,omitempty"`
 	// Rival is how release 0.2.0 marks a copy that may be newer than the current one. Decode makes that Ambiguous.
 	Rival bool `json:"rival,omitempty"`
 }
@@ -128,63 +138,15 @@ const (
 	Moved CopyOrigin = "moved"
 	// Abandoned copies were current until a user gave them up, or their service started elsewhere.
 	Abandoned CopyOrigin = "given-up"
+	// Replaced copies were in the place of data that was imported, restored or installed from a standby.
+	Replaced CopyOrigin = "replaced"
+	// OfStandby copies were in a standby when a user gave the data up, or replaced it.
+	OfStandby CopyOrigin = "standby"
 	// Found copies had data when the managers looked for the volume, or were written to after a move.
 	Found CopyOrigin = "found"
 	// Separate copies belong to a second service that ran on another node before there was a record.
 	Separate CopyOrigin = "separate"
 )
-
-// Move is a move of a volume from Record.Node to another node. Volumes that move together have the same
-// Move, and become current on the target in one transaction.
-type Move struct {
-	ID    string    `json:"id"`
-	To    Node      `json:"to"`
-	Phase MovePhase `json:"phase"`
-	// Automatic is set if a drain or a constraint has caused the move. Settings.MoveLimit applies then.
-	Automatic bool `json:"automatic,omitempty"`
-	// Replace allows the move to replace any data on the target.
-	Replace bool `json:"replace,omitempty"`
-	// Standby is the ID of the standby on the target that the move renews and installs, or empty.
-	Standby string `json:"standby,omitempty"`
-	// Copied and Size are the progress of all volumes of the move, in bytes. Size is an estimate.
-	Copied int64 `json:"copied,omitempty"`
-	Size   int64 `json:"size,omitempty"`
-}
-
-// MovePhase is the step that a move has reached.
-type MovePhase string
-
-// The phases of a move, in order.
-const (
-	Checking   MovePhase = "checking" // tasks still run, and most data is copied
-	Stopping   MovePhase = "stopping"
-	Copying    MovePhase = "copying"
-	Installing MovePhase = "installing"
-)
-
-// MoveResult is how a move has ended.
-type MoveResult struct {
-	ID   string    `json:"id"`
-	From Node      `json:"from"`
-	To   Node      `json:"to"`
-	At   time.Time `json:"at"`
-	// Error says why the move was undone. It is empty if the move has succeeded.
-	Error     string `json:"error,omitempty"`
-	Automatic bool   `json:"automatic,omitempty"`
-	// Retries counts the moves that failed shortly before this one did.
-	Retries uint `json:"retries,omitempty"`
-	// Unfit has the IDs of the targets that recent automatic moves failed on. It is empty if the failure
-	// does not depend on the target.
-	Unfit []string `json:"unfit,omitempty"`
-}
-
-// Displaces reports whether a move needs the tasks that mount the volume on a node to stop. r may be nil.
-func (r *Record) Displaces(nodeID string) bool {
-	if r == nil || r.Move == nil || r.Move.Phase == Checking {
-		return false
-	}
-	return nodeID == r.Node.ID || nodeID == r.Move.To.ID
-}
 
 // CopyOn returns the copy on a node, or nil. r may be nil.
 func (r *Record) CopyOn(nodeID string) *Copy {
@@ -237,6 +199,31 @@ func (r *Record) AddCopy(c Copy) {
 	r.Copies = r.Copies[max(0, len(r.Copies)-maxCopies):]
 }
 
+// AddRenamed adds a copy to Renamed, unless that has its place.
+func (r *Record) AddRenamed(c Copy) {
+	isSame := func(known Copy) bool { return known.Node.ID == c.Node.ID && known.Place == c.Place }
+	if !slices.ContainsFunc(r.Renamed, isSame) {
+		r.Renamed = append(r.Renamed, c)
+		r.Renamed = r.Renamed[max(0, len(r.Renamed)-maxCopies):]
+	}
+}
+
+// GivenUpAt returns the copy that has stopped being current at some time, or nil. r may be nil.
+func (r *Record) GivenUpAt(at time.Time) *Copy {
+	if r == nil {
+		return nil
+	}
+	matches := func(c Copy) bool { return c.Since.Equal(at) }
+	// An installation enters the new name of a copy before the node has renamed it.
+	if c := r.findCopy(matches); c != nil {
+		return c
+	}
+	if i := slices.IndexFunc(r.Renamed, matches); i >= 0 {
+		return &r.Renamed[i]
+	}
+	return nil
+}
+
 // MarkWritten records that a container may write to the copy on a node, so that a move must no longer replace
 // it. It reports whether the record has changed. r may be nil.
 func (r *Record) MarkWritten(nodeID string) bool {
@@ -259,7 +246,7 @@ func (r *Record) AddFound(on Node, now time.Time) {
 func (r *Record) reset(state State) {
 	*r = Record{
 		Name: r.Name, State: state, Owner: r.Owner, Stack: r.Stack, Target: r.Target,
-		Copies: r.Copies, Move: r.Move, LastMove: r.LastMove, StartsEmpty: r.StartsEmpty,
+		Copies: r.Copies, Renamed: r.Renamed, Move: r.Move, LastMove: r.LastMove, StartsEmpty: r.StartsEmpty,
 	}
 }
 

@@ -24,8 +24,20 @@ type Standby struct {
 	// Time is the start of the last complete round, or zero. The copy has all that was written before.
 	Time      time.Time `json:"time,omitzero"`
 	LastRound RoundCost `json:"lastRound,omitzero"`
+	// Pace is the length of the shorter of the last two rounds. So one slow round does not change it.
+	Pace time.Duration `json:"pace,omitempty"`
+	// IsUnchanged is set while the leader's rounds find no change at the home, and are on time. It does not store their times.
+	IsUnchanged bool `json:"isUnchanged,omitempty"`
+	// Confirmed is the time of one of those rounds, or zero. It does not go into Time, because Time also identifies the copy
+	// for which the standby's node counts how long it has vouched.
+	Confirmed time.Time `json:"confirmed,omitzero"`
 	// Interval is the time between two rounds that was asked for at the last one.
 	Interval time.Duration `json:"interval,omitempty"`
+	// Lag is an upper limit of the time for which leaders have renewed the home's lease since Time. Each leader adds to it
+	// by its own clock. It is zero if it is not counted: without an automatic failover, and with older managers.
+	Lag time.Duration `json:"lag,omitempty"`
+	// Release is the state of the stack's services at Time. It is nil if an older leader has made the round.
+	Release *Release `json:"release,omitempty"`
 	// Inherited is the value of Time when Node took the place of a former node with its hostname. Until a round changes
 	// Time, nothing shows that Node has the files.
 	Inherited time.Time `json:"inherited,omitzero"`
@@ -44,11 +56,40 @@ type Standby struct {
 	// Installs counts the installations that leaders have begun. Node refuses a request with a lower count than one that
 	// it has had. Otherwise the delayed request of a former leader could replace the data after the failover.
 	Installs int `json:"installs,omitempty"`
+}
 
-	// Stopped is only for RenewStandby, which fails if a container uses one of these volumes.
-	Stopped []string `json:"-"`
-	// Replaces is only for InstallStandby. It describes the older copies on Node, by volume.
-	Replaces map[string]Former `json:"-"`
+// Release says how far the services of a stack have come.
+type Release struct {
+	// Reached has a mark for each service that has been ready, and for each job that has completed, by ID. The mark changes
+	// with each version of the service, and with each run of the job.
+	Reached map[string]uint64 `json:"reached,omitempty"`
+	// Starting has the names of the services that own some of the data, and have never been ready. They may be in the middle
+	// of creating a database.
+	Starting []string `json:"starting,omitempty"`
+}
+
+// Equal reports whether two releases, which may be nil, are the same.
+func (r *Release) Equal(other *Release) bool {
+	if r == nil || other == nil {
+		return r == other
+	}
+	return maps.Equal(r.Reached, other.Reached) && slices.Equal(r.Starting, other.Starting)
+}
+
+// Installation says how a node installs a standby.
+type Installation struct {
+	// Replaces describes the older copies on the node, by volume.
+	Replaces map[string]Former
+	// AsOlder makes the standby's own data older copies, and changes no other volume.
+	AsOlder bool
+}
+
+// Installed is what a node reports about the installation of a standby. Nodes send it as JSON.
+type Installed struct {
+	// Time is that of the standby's data.
+	Time time.Time
+	// Older has the volumes and paths that keep an older copy now, by the name of the data.
+	Older map[string]string
 }
 
 // Former says what becomes of the data that a node has under a name when it gets other data there. By default, it is
@@ -58,6 +99,25 @@ type Former struct {
 	Expendable int64
 	// Since, unless zero, is the time for the new name.
 	Since time.Time
+}
+
+// RoundSlack is how much later than its interval a round may end, and still count as on time.
+const RoundSlack = 10 * time.Second
+
+// LastSync returns the start of the last round that is stored, which may only have confirmed the copy.
+func (s *Standby) LastSync() time.Time {
+	if s.Confirmed.After(s.Time) {
+		return s.Confirmed
+	}
+	return s.Time
+}
+
+// AsOf returns the latest time of which the record shows that the copy has all earlier writes.
+func (s *Standby) AsOf(now time.Time) time.Time {
+	if onTime := now.Add(-s.Interval - RoundSlack); s.IsUnchanged && onTime.After(s.LastSync()) {
+		return onTime
+	}
+	return s.LastSync()
 }
 
 // Volumes returns the names of the volumes, sorted.
@@ -83,16 +143,26 @@ type RoundCost struct {
 // Standbys is the part of Engines that works on the files of standbys.
 type Standbys interface {
 	// RenewStandby makes a consistent copy of the volumes of s on their home, and stores it with s.Time on s.Node. That
-	// node keeps its previous copy until the new one is complete and on disk.
-	RenewStandby(ctx context.Context, s *Standby, home string) (RoundCost, error)
-	// InstallStandby puts the data into the volumes on s.Node, and returns its time. Data that is there stays under an
-	// OlderName or an OlderPath.
-	// With asOlder, the standby's own data gets such names instead. The standby itself stays.
-	InstallStandby(ctx context.Context, s *Standby, asOlder bool) (time.Time, error)
+	// node keeps its previous copy until the new one is complete and on disk. It fails if a container uses one of the
+	// volumes in stopped.
+	RenewStandby(ctx context.Context, s *Standby, home string, stopped ...string) (RoundCost, error)
+	// ConfirmStandby reports whether the data at the home is still that of the last round, and s.Node still has that round's
+	// files. The copy then has s.Time. It freezes nothing. If it is in doubt, or fails, it returns false.
+	ConfirmStandby(ctx context.Context, s *Standby, home string) bool
+	// StandbyTime returns the time that the copy on s.Node has, or zero if there is none.
+	StandbyTime(ctx context.Context, s *Standby) (time.Time, error)
+	// InstallStandby puts the data into the volumes on s.Node. Data that is there stays under an OlderName or an
+	// OlderPath. The standby itself stays.
+	InstallStandby(ctx context.Context, s *Standby, how Installation) (Installed, error)
+	// CheckInstall returns an error if s.Node has to copy some data to another disk to install it, and that disk lacks the room.
+	CheckInstall(ctx context.Context, s *Standby) error
 	// RemoveStandby removes the files of s, if there are any.
 	RemoveStandby(ctx context.Context, s *Standby) error
 	// ReadLeases returns nil once a node has asked the managers for its leases, and has acted on the answer.
-	ReadLeases(ctx context.Context, node string) error
+	ReadLeases(ctx context.Context, node string) (LeaseReport, error)
+	// RemoveLeftCopy removes a named volume that a move has left on a node, if it still has that Usage.LastChange. It reports
+	// whether the volume is gone.
+	RemoveLeftCopy(ctx context.Context, node, volume string, lastChange int64) (isGone bool, _ error)
 }
 
 const (

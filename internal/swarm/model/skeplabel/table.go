@@ -125,10 +125,11 @@ var table = []Label{
 		"how often [a copy of each replica's data on another node](../operating/standby.md) is renewed. " +
 			"It implies `skep.volume-policy=wait`",
 		checkBy(parseStandby, checkStandby)},
-	{Failover, OnService, "`auto`, `manual`",
+	{Failover, OnService, "`auto`, `manual`, `15s`",
 		"whether [the standby takes over by itself](../operating/failover.md) when the home is lost, which gives up the " +
-			"newest writes. It needs `skep.standby`. The default is `manual`",
-		checkBy(oneOf(FailoverAuto, "manual"), checkFailover)},
+			"newest writes. A duration, from `10s` to `1h`, says how long skep waits for a silent home. " +
+			"It needs `skep.standby`. The default is `manual`",
+		checkBy(parseFailover, checkFailover)},
 	{Snapshot, OnService, "`true`, `false`",
 		"with `false`, snapshots lack the data that only such services mount. A stack with only such services is not saved",
 		checkBy(oneOf("true", "false"), nil)},

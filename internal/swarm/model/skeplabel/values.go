@@ -97,13 +97,42 @@ func StandbyOf(service *swarmv1.Annotations) time.Duration {
 // FailoverAuto is the value of the label Failover that lets a standby take over by itself.
 const FailoverAuto = "auto"
 
+// The limits of a duration in the label Failover.
+const (
+	MinFailoverWait = 10 * time.Second
+	maxFailoverWait = time.Hour
+)
+
 // FailsOver reports whether the standbys of a service take over by themselves.
 func FailsOver(service *swarmv1.Annotations) bool {
-	return service.GetLabels()[Failover] == FailoverAuto && StandbyOf(service) > 0
+	return IsAutomatic(service.GetLabels()[Failover]) && StandbyOf(service) > 0
 }
 
-func checkFailover(value string, service *swarmv1.ServiceSpec) error {
-	if value == FailoverAuto && service != nil && StandbyOf(service.GetAnnotations()) == 0 {
+// IsAutomatic reports whether a value of the label Failover lets a standby take over by itself.
+func IsAutomatic(value string) bool {
+	wait, _ := parseFailover(value) // it is zero after an error
+	return value == FailoverAuto || wait > 0
+}
+
+// FailoverWaitOf returns the duration in the label Failover of a service, or zero if the label is no duration.
+func FailoverWaitOf(service *swarmv1.Annotations) time.Duration {
+	return valueOf(service, Failover, parseFailover)
+}
+
+func parseFailover(text string) (time.Duration, error) {
+	if text == FailoverAuto || text == "manual" {
+		return 0, nil
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < MinFailoverWait || d > maxFailoverWait {
+		return 0, fmt.Errorf("want auto, manual, or a duration from 10s to 1h, such as 15s, not %q", text)
+	}
+	return d, nil
+}
+
+func checkFailover(wait time.Duration, service *swarmv1.ServiceSpec) error {
+	isAutomatic := wait > 0 || service.GetAnnotations().GetLabels()[Failover] == FailoverAuto
+	if isAutomatic && service != nil && StandbyOf(service.GetAnnotations()) == 0 {
 		return errors.New("an automatic failover needs a standby; add " + Standby + "=1m")
 	}
 	return nil

@@ -78,6 +78,8 @@ type Event struct {
 	Swarm string `json:",omitempty"`
 	// Plan has the steps of a restore, as lines for people.
 	Plan []string `json:",omitempty"`
+	// Failed has the stacks of a restore that have failed, or would be refused, if the others have not.
+	Failed []string `json:",omitempty"`
 }
 
 // Summary describes a snapshot of which the repository has all files.
@@ -119,15 +121,27 @@ type Status struct {
 	// Tried is the end of the last attempt, and Error says why that has failed.
 	Tried time.Time `json:",omitzero"`
 	Error string    `json:",omitempty"`
+	// FailingSince is the end of the first of the attempts that have failed in a row. Release 0.4.0 did not record it.
+	FailingSince time.Time `json:",omitzero"`
 	// Due is the time of the next attempt. It is not stored.
 	Due time.Time `json:",omitzero"`
 }
 
-// Gap is data that a service writes, or an image that no registry has, which a snapshot lacks although the user has not
-// opted out. Each gap is a fault.
+// Gap is data that a service writes, or an image that no registry has, which a restore would not bring back although the user
+// has not opted out. Each gap is a fault.
 type Gap struct {
 	// Name is a volume, a path, or "the image NAME".
 	Name string
 	// Reason is a clause for people, and Remedy has sentences.
 	Reason, Remedy string
+	// IsSaved is set if the snapshot has the data, but a restore would be refused because of it.
+	IsSaved bool `json:",omitempty"`
+}
+
+// Text says what is wrong with the snapshot, which is the subject of the sentence.
+func (g Gap) Text() string {
+	if g.IsSaved {
+		return "has " + g.Name + ", but cannot restore it: " + g.Reason
+	}
+	return "lacks " + g.Name + ": " + g.Reason
 }

@@ -30,8 +30,9 @@ const (
 )
 
 const (
-	// RetryPause is the longest time from a failure to the next attempt.
-	RetryPause = 30 * time.Minute
+	// RetryPause is the longest time from a failure to the next attempt, and firstRetryPause the shortest.
+	RetryPause      = 30 * time.Minute
+	firstRetryPause = time.Minute
 	// upkeepPause lets the upkeep run about once a day with any schedule. It locks the whole repository.
 	upkeepPause = 12 * time.Hour
 )
@@ -93,7 +94,8 @@ func OptsOut(labels map[string]string) bool { return labels[skeplabel.Snapshot] 
 func Stacks(services iter.Seq[*swarmv1.Service]) map[string]time.Time {
 	all := map[string]time.Time{}
 	for s := range services {
-		labels, created := s.GetSpec().GetAnnotations().GetLabels(), s.GetMeta().GetCreatedAt().AsTime()
+		labels := s.GetSpec().GetAnnotations().GetLabels()
+		created := s.GetMeta().GetCreatedAt().AsTime()
 		stack := labels[swarmv1.LabelStack]
 		if stack != "" && !OptsOut(labels) && !skeplabel.IsOneOff(s) && (all[stack].IsZero() || created.Before(all[stack])) {
 			all[stack] = created
@@ -136,7 +138,9 @@ func (s *Settings) withDue(status Status, earliest time.Time) Status {
 		after := slices.MaxFunc([]time.Time{earliest, s.Since, status.Tried}, time.Time.Compare)
 		status.Due = schedule.Next(after, after)
 	}
-	if retry := status.Tried.Add(RetryPause); status.Error != "" && retry.Before(status.Due) {
+	// The pause is as long as the failures have lasted, so a node that only restarts delays a snapshot by little.
+	pause := min(max(status.Tried.Sub(status.FailingSince), firstRetryPause), RetryPause)
+	if retry := status.Tried.Add(pause); status.Error != "" && retry.Before(status.Due) {
 		status.Due = retry
 	}
 	return status

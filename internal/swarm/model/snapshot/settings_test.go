@@ -20,8 +20,15 @@ func TestOverviewOf_saysWhenAStackIsDue(t *testing.T) {
 		Meta: &swarmv1.Meta{CreatedAt: timestamppb.New(time.Date(2027, 1, 5, 12, 0, 0, 0, time.UTC))},
 		Spec: &swarmv1.ServiceSpec{Annotations: &swarmv1.Annotations{Labels: map[string]string{swarmv1.LabelStack: "shop"}}},
 	}})
+	failingSince := func(clock string) string {
+		return `{"RepositoryID": "r", "Stacks": {"shop": {"Tried": "2027-01-08T03:05:00Z", "Error": "down", "FailingSince": "2027-01-08T` +
+			clock + `Z"}}}`
+	}
 	for record, want := range map[string]string{
-		``: "2027-01-06 03:00:00",
+		``:                       "2027-01-06 03:00:00",
+		failingSince("03:05:00"): "2027-01-08 03:06:00",
+		failingSince("03:01:00"): "2027-01-08 03:09:00",
+		failingSince("01:00:00"): "2027-01-08 03:35:00",
 		`{"RepositoryID": "r", "Stacks": {"shop": {"Tried": "2027-01-08T03:01:00Z"}}}`:                  "2027-01-09 03:00:00",
 		`{"RepositoryID": "r", "Stacks": {"shop": {"Tried": "2027-01-08T03:01:00Z", "Error": "full"}}}`: "2027-01-08 03:31:00",
 		`{"RepositoryID": "other", "Stacks": {"shop": {"Tried": "2027-01-08T03:01:00Z"}}}`:              "2027-01-06 03:00:00",

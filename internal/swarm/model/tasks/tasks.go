@@ -3,6 +3,7 @@
 package tasks
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -123,6 +124,13 @@ func Prepared(t *swarmv1.Task) bool { return t.GetStatus().GetState() >= swarmv1
 // READY, see Prepared.
 func Ready(t *swarmv1.Task) bool {
 	return Running(t) && extension.ReadinessOf(t.GetStatus()) == extension.Ready
+}
+
+// NeverListens reports whether a task has run for long without opening its ports, as a worker does whose image
+// exposes the port of a web server.
+func NeverListens(t *swarmv1.Task, now time.Time) bool {
+	since := cmp.Or(t.GetStatus().GetAppliedAt(), t.GetStatus().GetTimestamp()).AsTime()
+	return Running(t) && Wanted(t) && now.Sub(since) > extension.MinReadyTimeout
 }
 
 // OwesReadiness reports whether a task runs and accepts no connections, although the version before it did.

@@ -15,6 +15,9 @@ const (
 	// Each parameter "with" adds a volume. The parameters "from" are optional: they have the name in the archive for
 	// each volume, in order.
 	ImportSuffix = "/import"
+	// UseOlderSuffix takes a POST, and imports the older copy in the parameter "older" on the node in the parameter "node".
+	// It returns [Imported].
+	UseOlderSuffix = "/use-older"
 	// FailoverSuffix takes a POST, and returns the [Standby] that has become the current data.
 	FailoverSuffix = "/failover"
 )
@@ -70,12 +73,18 @@ type Standby struct {
 	Repaired time.Time `json:",omitzero"`
 	// Unconfirmed is set if the copy went to a former node with the hostname of Node, which may have another disk.
 	Unconfirmed bool `json:",omitempty"`
-	// FailsOver is set if the home serves under a lease, so that the standby would take over by itself.
+	// FailsOver is set if the forecast says that the standby would take over by itself, and that its whole stack would return.
 	FailsOver bool `json:",omitempty"`
+	// LacksRelease is set from the moment at which a service has become ready or a job has completed, until the next sync has.
+	LacksRelease bool `json:",omitempty"`
 	// Stale is set if it is much older than its interval, or cannot be made.
 	Stale bool
 	// Problem says why it is not being renewed, or why its node lacks an image. It may be empty.
 	Problem string `json:",omitempty"`
+	// Older is set only in the result of a failover. It has the places to which Node has renamed its former copies.
+	Older []string `json:",omitempty"`
+	// IsLossless is set only in the result of a failover. It means that the home has sent all its writes in a last sync.
+	IsLossless bool `json:",omitempty"`
 }
 
 // HasCopy reports whether a node of the swarm is known to have a complete copy. s may be nil.

@@ -40,6 +40,8 @@ type Homes struct {
 	Paths map[string][]PathSetting
 	// These are sentences for the plan. The deploy must not begin if there are Refusals.
 	Refusals, Warnings, Notes []string
+	// Indispensable has the hostnames of the machines without which the stack would stay down, although it asks for a failover.
+	Indispensable []string `json:",omitempty"`
 }
 
 // Home is the node that has some data, or that will get it if IsNew is set.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
@@ -28,8 +29,9 @@ type Volume struct {
 	Writer string `json:",omitempty"`
 	// Unverified is set until the nodes were asked for their copies, as after a restore.
 	Unverified bool `json:",omitempty"`
-	// Copies are the other copies that the swarm has recorded.
-	Copies []*Copy `json:",omitempty"`
+	// Copies are the other copies that the swarm has recorded. Renamed are those that have got another name.
+	Copies  []*Copy `json:",omitempty"`
+	Renamed []*Copy `json:",omitempty"`
 	// Unrecorded are the volumes of this name on all other nodes.
 	Unrecorded []*Copy `json:",omitempty"`
 	// Services are the names of all services and jobs that mount the volume.
@@ -38,6 +40,8 @@ type Volume struct {
 	Apart []Apart `json:",omitempty"`
 	// Standby is set if the volume has one, or should.
 	Standby *Standby `json:",omitempty"`
+	// Forecast says what becomes of the stack of Owner without each machine. Managers before release 0.5.0 send none.
+	Forecast *forecast.Stack `json:",omitempty"`
 	// Ways are the ways out if the volume has a Problem. They are for all that its stack has lost with it.
 	Ways Ways `json:",omitempty"`
 	// Move is the move in progress, and LastMove the result of the one before.
@@ -59,6 +63,8 @@ const Untracked localvolume.State = "untracked"
 // Copy is a volume on one node.
 type Copy struct {
 	Node Node
+	// Place is the volume or the path that has an older copy, if that is known.
+	Place string `json:",omitempty"`
 	// Origin and Since say why and since when one of Volume.Copies is not current.
 	Origin localvolume.CopyOrigin `json:",omitempty"`
 	Since  time.Time              `json:",omitzero"`
@@ -84,9 +90,12 @@ type Node struct {
 
 func (n Node) String() string { return cmp.Or(n.Hostname, n.ID) }
 
-// Move is a move in progress, from the node of Volume.Current.
+// Move is a move, a failover, an import or a restore that is in progress.
 type Move struct {
-	ID    string
+	ID   string
+	Kind localvolume.MoveKind `json:",omitempty"`
+	// Error says why an import or a restore cannot finish now. The leader keeps trying.
+	Error string `json:",omitempty"`
 	To    Node
 	Phase localvolume.MovePhase
 	// Automatic is set if a drain or a constraint has caused the move.

@@ -52,6 +52,8 @@ type Config struct {
 	Findings *finding.Set
 	// Logger may be nil.
 	Logger *slog.Logger
+	// ConflictsChanged is notified when the result of Conflicts has changed. It may be nil.
+	ConflictsChanged wake.Signal
 }
 
 // Port is a port of this node.
@@ -187,7 +189,7 @@ func New(cfg Config) *Ingress {
 		forgetClosed: cfg.ForgetClosed, forgetting: semaphore.NewWeighted(1),
 		tasks: map[string]*backend{}, ports: map[Port]*port{},
 		host: cfg.Machine, file: cfg.File, findings: cfg.Findings,
-		problemsChanged: wake.New(), conflictsChanged: wake.New(),
+		problemsChanged: wake.New(), conflictsChanged: cfg.ConflictsChanged,
 		closed: map[string]bool{}, conflicts: map[Port]*conflict{}, kept: map[Port]string{},
 		flows: flowTable{limit: cmp.Or(cfg.MaxFlows, defaultFlowLimit()), byClient: map[client]*flow{}},
 	}

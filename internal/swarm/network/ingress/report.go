@@ -31,9 +31,6 @@ func (i *Ingress) Conflicts() []extension.PortConflict {
 	return i.reported
 }
 
-// ConflictsChanged receives a value when the result of Conflicts has changed. It is for one receiver.
-func (i *Ingress) ConflictsChanged() <-chan struct{} { return i.conflictsChanged }
-
 // Predict returns the conflicts that ports would have on this machine. It takes the addresses of each port; nil
 // means all.
 func (i *Ingress) Predict(service string, ports map[Port][]netip.Addr) (all []extension.PortConflict) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/network/ingress"
 )
 
@@ -147,7 +148,8 @@ func TestPort_isForwardedOnceAnotherProgramHasReleasedIt(t *testing.T) {
 	must(t, err)
 	at := ingress.Port{Network: "tcp", Number: uint16(other.Addr().(*net.TCPAddr).Port)}
 	bound := make(chan []netip.Addr)
-	i, _ := start(t, ingress.Config{Retry: time.Millisecond, Forward: func(all map[ingress.Port]ingress.PortTargets) {
+	changed := wake.New()
+	i, _ := start(t, ingress.Config{Retry: time.Millisecond, ConflictsChanged: changed, Forward: func(all map[ingress.Port]ingress.PortTargets) {
 		if targets, ok := all[at]; ok {
 			select {
 			case bound <- targets.Bound:
@@ -160,7 +162,7 @@ func TestPort_isForwardedOnceAnotherProgramHasReleasedIt(t *testing.T) {
 	if got == nil || len(got) > 0 {
 		t.Fatalf("the kernel forwards the port at %#v, want no address", got)
 	}
-	<-i.ConflictsChanged()
+	<-changed
 	if conflicts := i.Conflicts(); len(conflicts) != 1 || conflicts[0].Number != at.Number {
 		t.Errorf("got the conflicts %v, want that of %v", conflicts, at)
 	}

@@ -9,12 +9,15 @@ import (
 
 func TestForgetClosed_keepsOpenConnectionsAndThoseOfOtherTargets(t *testing.T) {
 	h := newGateLab(t)
-	first, second, six := target("172.20.0.2:80"), target("172.20.0.3:80"), target("[fd20::2]:80")
+	first := target("172.20.0.2:80")
+	second := target("172.20.0.3:80")
+	six := target("[fd20::2]:80")
 	h.publish(t, PortTargets{Outside: []Target{first, six}})
 	open := h.client.mustDial("tcp", published)
 	askAndClose(t, h.client.mustDial("tcp", published).(*net.TCPConn))
 	askAndClose(t, h.client.mustDial("tcp", "[fd02::1]:8080").(*net.TCPConn))
-	first.Leaving, six.Leaving = true, true
+	first.Leaving = true
+	six.Leaving = true
 	h.publish(t, PortTargets{Outside: []Target{first, six, second}})
 	askAndClose(t, h.client.mustDial("tcp", published).(*net.TCPConn))
 

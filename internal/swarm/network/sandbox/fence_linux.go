@@ -32,16 +32,21 @@ func Fence(path string, until time.Time) error {
 		set := &nftables.Set{Table: table, Name: "leases", KeyType: nftables.TypeMark, HasTimeout: true}
 		var key []byte
 		for began := (time.Time{}); time.Since(began) > maxDelay; {
-			began, key = time.Now(), word(rand.Uint32())
+			began = time.Now()
+			key = word(rand.Uint32())
 			var elements []nftables.SetElement
 			if left := until.Sub(began); left > maxDelay { // the kernel takes a very short timeout for none
 				elements = []nftables.SetElement{{Key: key, Timeout: left}}
 			}
-			if err := errors.Join(conn.AddSet(set, elements), conn.Flush()); err != nil {
+			if err := conn.AddSet(set, elements); err != nil {
+				return err
+			}
+			if err := conn.Flush(); err != nil {
 				return err
 			}
 		}
-		mark, accept := &expr.Meta{Key: expr.MetaKeyMARK, Register: 1}, &expr.Verdict{Kind: expr.VerdictAccept}
+		mark := &expr.Meta{Key: expr.MetaKeyMARK, Register: 1}
+		accept := &expr.Verdict{Kind: expr.VerdictAccept}
 		setChain := func(name string, hook *nftables.ChainHook, link expr.MetaKey) {
 			chain := conn.AddChain(&nftables.Chain{
 				Table: table, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: nftables.ChainPriorityFilter,
@@ -80,7 +85,10 @@ func changeFence(path string, change func(*nftables.Conn, *nftables.Table) error
 		return err
 	}
 	table := conn.AddTable(&nftables.Table{Family: nftables.TableFamilyINet, Name: fenceTable})
-	return errors.Join(change(conn, table), conn.CloseLasting())
+	changeErr := change(conn, table)
+	// The connection is closed after a failure too, or its socket would leak.
+	closeErr := conn.CloseLasting()
+	return errors.Join(changeErr, closeErr)
 }
 
 func word(value uint32) []byte { return binary.NativeEndian.AppendUint32(nil, value) }

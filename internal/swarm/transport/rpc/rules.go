@@ -78,6 +78,7 @@ var rules = map[string]rule{
 	skepv1.Volumes_Move_FullMethodName:       {allowed: managers, leader: true},
 	skepv1.Volumes_CancelMove_FullMethodName: {allowed: managers, leader: true},
 	skepv1.Volumes_Use_FullMethodName:        {allowed: managers, leader: true},
+	skepv1.Volumes_HandOver_FullMethodName:   {allowed: managers, leader: true},
 	skepv1.Volumes_GiveUp_FullMethodName:     {allowed: managers, leader: true},
 	skepv1.Volumes_FailOver_FullMethodName:   {allowed: managers, leader: true},
 	skepv1.Volumes_Removed_FullMethodName:    {allowed: managers, leader: true},
@@ -90,6 +91,8 @@ var rules = map[string]rule{
 	skepv1.NodeVolumes_Check_FullMethodName:   {allowed: nodes},
 	skepv1.NodeVolumes_Leases_FullMethodName:  {allowed: nodes},
 	skepv1.NodeVolumes_Removed_FullMethodName: {allowed: nodes, leader: true},
+
+	skepv1.NodeVolumes_RenewLeases_FullMethodName: {allowed: nodes, leader: true, idempotent: true},
 
 	// The service itself refuses nodes without a task that has the label skep.socket=read.
 	skepv1.Reading_GetNode_FullMethodName:             {allowed: nodes, leader: true, idempotent: true},

@@ -38,7 +38,13 @@ type request struct {
 // registry.
 func newFake(t testing.TB, images ...string) *fake {
 	t.Helper()
-	f := &fake{Engine: enginetest.Start(t, enginetest.Config{Quiet: true})}
+	return newFakeWithAPI(t, "", images...)
+}
+
+// newFakeWithAPI is newFake for an engine with another version of the API than the default.
+func newFakeWithAPI(t testing.TB, version string, images ...string) *fake {
+	t.Helper()
+	f := &fake{Engine: enginetest.Start(t, enginetest.Config{Quiet: true, API: version})}
 	for _, name := range images {
 		i := enginetest.Image{Tags: []string{name}}
 		if strings.Contains(name, "@") {

@@ -15,7 +15,8 @@ const (
 	// jsonFile is Docker's default log driver, and the only built-in one that fills a disk without a limit.
 	jsonFile = "json-file"
 	// A log has at most logFiles files of logSize, unless the service or the engine sets a size.
-	logSize, logFiles = "20m", "3"
+	logFiles = "3"
+	logSize  = "20m"
 )
 
 // limitLog returns the log configuration of a task's container, with a limit if the log would have none.

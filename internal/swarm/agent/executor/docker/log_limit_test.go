@@ -15,7 +15,8 @@ import (
 func TestPrepare_limitsALogThatHasNoLimit(t *testing.T) {
 	type options = map[string]string
 	type config = container.LogConfig
-	plain, journal := config{Type: "json-file"}, config{Type: "journald"}
+	plain := config{Type: "json-file"}
+	journal := config{Type: "journald"}
 	with := func(key, value string) config { return config{Type: "json-file", Config: options{key: value}} }
 	for name, c := range map[string]struct {
 		engine, service config
@@ -54,7 +55,8 @@ func TestPrepare_limitsALogThatHasNoLimit(t *testing.T) {
 					t.Errorf("%s has the log options %s, want %s", id, got, c.want)
 				}
 			}
-			probes, removed := len(engine.Requests("POST /containers/create"))-2, len(engine.Requests("DELETE /containers"))
+			probes := len(engine.Requests("POST /containers/create")) - 2
+			removed := len(engine.Requests("DELETE /containers"))
 			if probes != c.probes || removed != c.probes {
 				t.Errorf("%d probes were created and %d removed, want %d", probes, removed, c.probes)
 			}

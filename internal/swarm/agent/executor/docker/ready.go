@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -103,7 +102,10 @@ func (e *Executor) awaitPorts(ctx context.Context, t *swarmv1.Task, s portProbe)
 		}
 		if !c.State.Running {
 			e.ended.Store(c.ID, true)
-			return extension.Started, cmp.Or(e.exitResult(ctx, c.ID, c.State, false), executor.ErrFinished)
+			if err := e.exitResult(ctx, c.ID, c.State, false); err != nil {
+				return extension.Started, err
+			}
+			return extension.Started, executor.ErrFinished
 		}
 		if readiness == extension.Awaited && extension.NotesOf(t).MustGetReady {
 			return extension.Started, extension.NoConnectionsError(answerTime(t))

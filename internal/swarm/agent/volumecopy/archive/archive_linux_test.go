@@ -271,7 +271,8 @@ func TestMeasure_countsDiskSpaceOnce(t *testing.T) {
 	must(t, unix.Stat(dir, &root))
 	must(t, unix.Stat(dir+"/link", &link))
 	lastChange := max(root.Ctim.Nano(), link.Ctim.Nano())
-	if want := (Size{Bytes: 1 << 20, Files: 2, LastChange: lastChange, Versions: size.Versions}); size != want || err != nil {
+	want := Size{Bytes: 1 << 20, Files: 2, LastChange: lastChange, LastEntryChange: link.Ctim.Nano(), Versions: size.Versions}
+	if size != want || err != nil {
 		t.Errorf("%+v, %v; want %+v", size, err, want)
 	}
 	if size, err := Measure(t.Context(), dir, func(Size) bool { return true }); size.Files != 1 || err != nil {

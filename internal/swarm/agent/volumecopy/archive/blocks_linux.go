@@ -2,7 +2,6 @@ package archive
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -47,7 +46,10 @@ func (p *pass) sendBlocks(ctx context.Context, f *openFile, hasSums bool) (err e
 	old.skipRest()
 	p.index.number(0)
 	p.out.number(0)
-	return cmp.Or(err, p.err())
+	if err != nil {
+		return err
+	}
+	return p.err()
 }
 
 // compareAll reads all chunks of a file that have data, or have had any.
@@ -57,9 +59,15 @@ func (p *pass) compareAll(ctx context.Context, f *openFile, old *oldChunks) erro
 	isBusy := p.Snapshot == "" && p.settled != 0 && f.st.Ctim.Nano() >= p.settled
 	for offset := int64(0); offset < f.st.Size; offset += bufferSize {
 		start, err := nextData(f.fd, offset, f.st.Size)
-		start = min(start, old.offset)
-		if err := cmp.Or(err, context.Cause(ctx)); err != nil || start >= f.st.Size {
+		if err != nil {
 			return err
+		}
+		if err := context.Cause(ctx); err != nil {
+			return err
+		}
+		start = min(start, old.offset)
+		if start >= f.st.Size {
+			return nil
 		}
 		offset = start - start%bufferSize
 		if isBusy && p.mayCache > 0 {

@@ -41,7 +41,8 @@ func (g cacheGuard) dropBefore(offset int64) {
 		if window >= offset {
 			continue
 		}
-		first, size := 0, os.Getpagesize()
+		first := 0
+		size := os.Getpagesize()
 		for i, state := range append(pages, 1) {
 			if state&1 == 0 {
 				continue

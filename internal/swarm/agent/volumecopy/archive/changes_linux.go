@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"iter"
 	"math"
@@ -78,7 +77,10 @@ func (p *pass) sendChanges(ctx context.Context, f *openFile, old *oldChunks, cha
 		if i == len(changes) {
 			break
 		}
-		if err := cmp.Or(context.Cause(ctx), p.sendChunk(f, change, old)); err != nil {
+		if err := context.Cause(ctx); err != nil {
+			return err
+		}
+		if err := p.sendChunk(f, change, old); err != nil {
 			return err
 		}
 	}

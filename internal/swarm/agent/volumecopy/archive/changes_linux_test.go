@@ -21,7 +21,8 @@ import (
 // fromSnapshot makes a pass from a new snapshot, checks its result, and returns how many bytes the sender has read.
 func (m mirror) fromSnapshot() (read int64) {
 	m.t.Helper()
-	top, previous := filepath.Dir(m.Root), m.Snapshot
+	top := filepath.Dir(m.Root)
+	previous := m.Snapshot
 	snapshot := fmt.Sprint(top, "/", rand.Int())
 	must(m.t, errors.Join(m.Flush(), btrfs.Snapshot(top, snapshot)))
 	m.Snapshot = snapshot + "/source"
@@ -53,7 +54,9 @@ func changeTable(t *testing.T, random *rand.Rand, path string) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	must(t, err)
 	defer f.Close()
-	fd, at, length := int(f.Fd()), random.Int64N(4*bufferSize), 1+random.Int64N(bufferSize)>>random.IntN(8)
+	fd := int(f.Fd())
+	at := random.Int64N(4 * bufferSize)
+	length := 1 + random.Int64N(bufferSize)>>random.IntN(8)
 	aligned := func(n int64) uint64 { return uint64(n - n%blockSize) }
 	switch random.IntN(10) {
 	case 0:
@@ -92,7 +95,10 @@ func TestSend_findsAllChangesBetweenSnapshots(t *testing.T) {
 }
 
 func TestSend_readsOnlyTheChangesFromASnapshot(t *testing.T) {
-	const size, writes = 48 << 20, 1000 // more extents than one answer of the kernel has
+	const (
+		size   = 48 << 20
+		writes = 1000 // more extents than one answer of the kernel has
+	)
 	m := newMirror(t, labtest.Disk(t, "btrfs", memoryDir(t, "")))
 	must(t, writeAt(m.Root+"/table", bytes.Repeat([]byte("row"), size/3), 0))
 	m.fromSnapshot()
@@ -108,7 +114,8 @@ func TestSend_readsOnlyTheChangesFromASnapshot(t *testing.T) {
 }
 
 func TestDescribe_makesAnyTreeABase(t *testing.T) {
-	m, random := newMirror(t, memoryDir(t, "")), rand.New(rand.NewPCG(7, 8))
+	m := newMirror(t, memoryDir(t, ""))
+	random := rand.New(rand.NewPCG(7, 8))
 	for range 100 {
 		changeAtRandom(random, m.Root, 20)
 		changeAtRandom(random, filepath.Join(m.target, TreeName), 20)
@@ -120,7 +127,10 @@ func TestDescribe_makesAnyTreeABase(t *testing.T) {
 }
 
 func TestSend_leavesTheCacheAsItWas(t *testing.T) {
-	const size, cached = 2*cacheWindow + 8<<20, 8 << 20
+	const (
+		size   = 2*cacheWindow + 8<<20
+		cached = 8 << 20
+	)
 	m := newMirror(t, labtest.Disk(t, "ext4", memoryDir(t, "")))
 	f, err := os.Create(m.Root + "/table")
 	must(t, err)

@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -84,7 +83,10 @@ func Check(ctx context.Context, tree string, want Digest) error {
 	c.digest.Sample = want.Sample
 	err := c.addDir(ctx, file{unix.AT_FDCWD, tree, notOpen}, &unix.Stat_t{Mode: unix.S_IFDIR})
 	if err != nil {
-		return cmp.Or(ctx.Err(), fmt.Errorf("%w: %w", ErrDamaged, err))
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if c.digest != want {
 		return ErrDamaged
@@ -104,15 +106,20 @@ func (c *checker) addDir(ctx context.Context, at file, listed *unix.Stat_t) erro
 		return err
 	}
 	defer dir.close()
-	for i := 0; i < len(dir.names) && err == nil; i++ {
-		err = withName(dir.names[i], c.addEntry(ctx, file{dir.fd, dir.names[i], notOpen}))
+	for _, name := range dir.names {
+		if err := c.addEntry(ctx, file{dir.fd, name, notOpen}); err != nil {
+			return withName(name, err)
+		}
 	}
-	return err
+	return nil
 }
 
 func (c *checker) addEntry(ctx context.Context, at file) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	var st unix.Stat_t
-	if err := cmp.Or(ctx.Err(), at.stat(&st)); err != nil {
+	if err := at.stat(&st); err != nil {
 		return err
 	}
 	c.enter(at.name, &st)
@@ -125,13 +132,18 @@ func (c *checker) addEntry(ctx context.Context, at file) error {
 	case st.Nlink > 1:
 		c.linked[key] = true
 	}
-	var err error
-	for offset := int64(0); offset < st.Size && err == nil; offset += bufferSize {
-		if err = ctx.Err(); err == nil && c.isSampled(offset) {
-			err = c.addChunk(at, offset, c.buf[:min(bufferSize, st.Size-offset)])
+	for offset := int64(0); offset < st.Size; offset += bufferSize {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if !c.isSampled(offset) {
+			continue
+		}
+		if err := c.addChunk(at, offset, c.buf[:min(bufferSize, st.Size-offset)]); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 func (c *checker) addChunk(at file, offset int64, data []byte) error {

@@ -33,6 +33,27 @@ const (
 //
 // If r is a bufio.Reader of at least 32 KiB, it is left at the end of the stream.
 func Extract(ctx context.Context, r io.Reader, dir string, reserve int64) error {
+	if err := ExtractUnsynced(ctx, r, dir, reserve); err != nil {
+		return err
+	}
+	return Sync(dir)
+}
+
+// Sync syncs the file system of a directory. That waits for the writes of all programs there.
+func Sync(dir string) error {
+	top, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer top.Close()
+	if err := unix.Syncfs(int(top.Fd())); err != nil {
+		return fmt.Errorf("sync the file system: %w", err)
+	}
+	return nil
+}
+
+// ExtractUnsynced is Extract for a caller that extracts several streams, and calls Sync after the last one.
+func ExtractUnsynced(ctx context.Context, r io.Reader, dir string, reserve int64) error {
 	top, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -59,13 +80,7 @@ func Extract(ctx context.Context, r io.Reader, dir string, reserve int64) error 
 	if err := x.finish(); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(filepath.Join(dir, linksName)); err != nil {
-		return err
-	}
-	if err := unix.Syncfs(top); err != nil {
-		return fmt.Errorf("sync the file system: %w", err)
-	}
-	return nil
+	return os.RemoveAll(filepath.Join(dir, linksName))
 }
 
 type extractor struct {

@@ -123,7 +123,10 @@ func (r *indexReader) skip(entry indexEntry) {
 // With that index, any Sender sends only what the tree lacks. A tree that cannot be read is removed.
 func Describe(ctx context.Context, dir string, reserve int64) error {
 	tree := filepath.Join(dir, TreeName)
-	if err := cmp.Or(os.RemoveAll(filepath.Join(dir, linksName)), StoreIndex(dir, reserve, strings.NewReader(""))); err != nil {
+	if err := os.RemoveAll(filepath.Join(dir, linksName)); err != nil {
+		return err
+	}
+	if err := StoreIndex(dir, reserve, strings.NewReader("")); err != nil {
 		return err
 	}
 	s := Sender{Root: tree, Work: dir, Reserve: reserve} // without a Flush, the index has no versions
@@ -144,7 +147,10 @@ func StoreIndex(work string, reserve int64, index io.Reader) error {
 // ContinueFrom gives a new Sender the index of an earlier one, which had the directory work.
 func (s *Sender) ContinueFrom(work string) error {
 	link := func(name string) error { return os.Link(filepath.Join(work, name), filepath.Join(s.Work, name)) }
-	return cmp.Or(link(IndexName), ignore(link(snapshotLink), unix.ENOENT))
+	if err := link(IndexName); err != nil {
+		return err
+	}
+	return ignore(link(snapshotLink), unix.ENOENT)
 }
 
 func replaceIndex(work string, reserve int64, write func(io.Writer) error) error {
@@ -153,7 +159,10 @@ func replaceIndex(work string, reserve int64, write func(io.Writer) error) error
 		return err
 	}
 	defer next.Discard()
-	if err := cmp.Or(write(next), os.RemoveAll(filepath.Join(work, snapshotLink))); err != nil {
+	writeErr := write(next)
+	// Remove the link even if the write has failed. Without it, the next pass relies on no snapshot and compares all blocks.
+	unlinkErr := os.RemoveAll(filepath.Join(work, snapshotLink))
+	if err := cmp.Or(writeErr, unlinkErr); err != nil {
 		return err
 	}
 	return os.Rename(next.file.Name(), filepath.Join(work, IndexName))

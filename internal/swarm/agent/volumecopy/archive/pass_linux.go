@@ -40,9 +40,11 @@ type pass struct {
 	links    map[inode]openLink
 	lastLink uint64
 	versions uint64 // the sum over all files, before they were read
-	flushed  time.Time
-	buf      []byte
-	sums     [sumsSize]byte
+	// newest is the latest change time among those files, in nanoseconds.
+	newest  int64
+	flushed time.Time
+	buf     []byte
+	sums    [sumsSize]byte
 }
 
 type inode struct{ device, number uint64 }
@@ -69,6 +71,8 @@ func (p *pass) runWithIndex(ctx context.Context) error {
 		return cmp.Or(err, p.index.err)
 	})
 	p.Digest = p.digest
+	p.sent = p.versions
+	p.lastChange = p.newest
 	if err != nil || p.Snapshot == "" {
 		return err
 	}
@@ -96,6 +100,7 @@ func (p *pass) run(ctx context.Context) (err error) {
 	}
 	defer root.close()
 	p.versions = versionOf(&root.st)
+	p.newest = root.st.Ctim.Nano()
 	start, _ := p.old.r.Peek(1) // after an error, the receiver rejects the whole tree
 	if len(start) == 0 {
 		p.out.bytes([]byte(magic))
@@ -155,6 +160,7 @@ func (p *pass) sendEntry(ctx context.Context, at file, old indexEntry, depth int
 	defer p.leave(at.name)
 	entry := indexEntry{kind: old.kind, name: at.name, version: versionOf(&st)}
 	p.versions += entry.version
+	p.newest = max(p.newest, st.Ctim.Nano())
 	isSame, isDir := entry.version == old.version, kindOf(st.Mode) == unix.S_IFDIR
 	if isSame && !isDir && st.Nlink == 1 {
 		p.keep(old)

@@ -43,6 +43,20 @@ type Sender struct {
 	marked uint64
 	// settled is a time in nanoseconds. If the change time of a file is older, its next write will change that.
 	settled int64
+	// sent and lastChange are pass.versions and pass.newest of the latest pass.
+	sent       uint64
+	lastChange int64
+}
+
+// Versions returns a number that stands for the versions of all files in the latest pass. If isCertain is set, no file has
+// changed since that pass for as long as the function [Versions] returns the same number.
+func (s *Sender) Versions() (_ uint64, isCertain bool) {
+	return s.sent, s.sent != 0 && s.lastChange < s.settled
+}
+
+// Versions returns a number that changes with the identity, the size or the times of any file in a tree.
+func Versions(ctx context.Context, tree string) (uint64, error) {
+	return sumVersions(ctx, tree, ctx.Err)
 }
 
 // Flush writes the tree's dirty pages to disk. The kernel then protects the pages that programs have mapped, and

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/skep/skep/internal/swarm/agent/volumecopy/btrfs"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // walker visits a tree depth first, with memory that grows only with its depth. It follows no links.
@@ -25,7 +26,7 @@ type walker struct {
 // direntBuffer is the size of reads from a directory, in bytes.
 const direntBuffer = 8 << 10
 
-// walk visits a tree. A regular file counts as the only entry of one.
+// walk visits a tree. A regular file counts as the only entry of one. localvolume.CopiesName is no part of the tree.
 func (w *walker) walk(ctx context.Context, root string) error {
 	if info, err := os.Lstat(root); err == nil && info.Mode().IsRegular() {
 		return w.walkEntry(ctx, file{unix.AT_FDCWD, root, notOpen}, 0)
@@ -59,6 +60,9 @@ func (w *walker) walkDir(ctx context.Context, dir file, depth int) (err error) {
 		for _, name := range names {
 			if err := ctx.Err(); err != nil {
 				return err
+			}
+			if depth == 0 && name == localvolume.CopiesName {
+				continue
 			}
 			err := w.walkEntry(ctx, file{dir: dir.fd, name: name, fd: notOpen}, depth)
 			vanished := w.live && errors.Is(err, fs.ErrNotExist)
@@ -101,6 +105,8 @@ type Size struct {
 	Files int64
 	// LastChange is the latest change time (ctime) of the root and all entries, in nanoseconds.
 	LastChange int64
+	// LastEntryChange is LastChange without the root.
+	LastEntryChange int64
 	// Versions changes with the identity, the size or the times of any file.
 	Versions uint64
 	// HasSubvolume is set if the tree, provided that it is on Btrfs, has a subvolume below its root.
@@ -122,6 +128,7 @@ func Measure(ctx context.Context, root string, enough func(Size) bool) (Size, er
 		}
 		size.Bytes += bytes
 		size.Files++
+		size.LastEntryChange = max(size.LastEntryChange, st.Ctim.Nano())
 		size.HasSubvolume = size.HasSubvolume || st.Ino == btrfs.RootInode
 		if enough != nil && enough(size) {
 			return fs.SkipAll

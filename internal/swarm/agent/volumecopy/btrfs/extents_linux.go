@@ -15,10 +15,12 @@ import (
 // ranges with the same place on the disk have the same content. Unlike the age of an extent, that also shows new holes,
 // clones of old data, and a file that has replaced another.
 func Compare(earlier, later int, changed func(start, end int64)) error {
-	a, b := readExtents(earlier), readExtents(later)
+	a := readExtents(earlier)
+	b := readExtents(later)
 	common := min(a.size, b.size)
 	for at := int64(0); at < b.size; {
-		before, now := a.extentAt(at), b.extentAt(at)
+		before := a.extentAt(at)
+		now := b.extentAt(at)
 		end := min(before.end, now.end, b.size)
 		hasResized := a.size != b.size && min(before.end, now.end) > common && now.place != place{}
 		if before.place != now.place || now.isInline || hasResized {
@@ -92,23 +94,43 @@ func (r *extentReader) extentAt(position int64) extent {
 
 func (r *extentReader) next() extent {
 	if r.count == 0 && r.err == nil {
-		r.count, r.unread = math.MaxUint32, r.buffer[:]
+		r.count = math.MaxUint32
+		r.unread = r.buffer[:]
 		r.err = ioctl(r.fd, ioctlSearch, r.search)
 	}
 	if r.count == 0 || r.err != nil {
 		return extent{end: math.MaxInt64}
 	}
-	const offsetAt, lengthAt, headerSize = 16, 28, 32 // in struct btrfs_ioctl_search_header
-	offset, length := binary.NativeEndian.Uint64(r.unread[offsetAt:]), binary.NativeEndian.Uint32(r.unread[lengthAt:])
+	// The layout of struct btrfs_ioctl_search_header.
+	const (
+		offsetAt   = 16
+		lengthAt   = 28
+		headerSize = 32
+	)
+	offset := binary.NativeEndian.Uint64(r.unread[offsetAt:])
+	length := binary.NativeEndian.Uint32(r.unread[lengthAt:])
 	item := r.unread[headerSize:]
-	r.unread, r.count, r.minOffset = item[length:], r.count-1, offset+1
+	r.unread = item[length:]
+	r.count--
+	r.minOffset = offset + 1
 	return parseExtent(int64(offset), item[:length])
 }
 
 // parseExtent decodes a struct btrfs_file_extent_item. Space that is only allocated counts as a hole.
 func parseExtent(start int64, item []byte) extent {
-	const inlineLengthAt, kindAt, addressAt, offsetAt, lengthAt = 8, 20, 21, 37, 45
-	const inline, regular = 0, 1
+	// The positions of its fields.
+	const (
+		inlineLengthAt = 8
+		kindAt         = 20
+		addressAt      = 21
+		offsetAt       = 37
+		lengthAt       = 45
+	)
+	// The kinds of extents.
+	const (
+		inline  = 0
+		regular = 1
+	)
 	number := func(at int) int64 { return int64(binary.LittleEndian.Uint64(item[at:])) }
 	if item[kindAt] == inline {
 		return extent{start, start + number(inlineLengthAt), place{isInline: true}}

@@ -14,9 +14,7 @@ import (
 const (
 	ioctlSnapshot = 0x50009417 // BTRFS_IOC_SNAP_CREATE_V2
 	ioctlDestroy  = 0x5000940f // BTRFS_IOC_SNAP_DESTROY
-	ioctlSetFlags = 0x4008941a // BTRFS_IOC_SUBVOL_SETFLAGS
 	ioctlSearch   = 0xc0709411 // BTRFS_IOC_TREE_SEARCH_V2
-	flagReadOnly  = 2
 )
 
 // RootInode is the inode number of the top directory of every subvolume.
@@ -44,8 +42,11 @@ func SubvolumeOf(path, mountPoint string) (string, error) {
 	}
 }
 
-// Snapshot creates a read-only snapshot of a subvolume, at a new path on the same file system. Subvolumes inside of it
-// are empty directories in the snapshot.
+// Snapshot creates a snapshot of a subvolume, at a new path on the same file system. Subvolumes inside of it are empty
+// directories in the snapshot.
+//
+// The snapshot is writable, so that programs can remove it like any directory. It may be in the directory of a volume, which the
+// engine must be able to remove. A later change of that flag would cost a commit, for which each fsync of a database waits.
 func Snapshot(subvolume, path string) error {
 	source, err := os.Open(subvolume)
 	if err != nil {
@@ -53,10 +54,10 @@ func Snapshot(subvolume, path string) error {
 	}
 	defer source.Close()
 	request := struct {
-		source, _, flags uint64
-		_                [4]uint64
-		name             [4040]byte
-	}{source: uint64(source.Fd()), flags: flagReadOnly}
+		source uint64
+		_      [6]uint64
+		name   [4040]byte
+	}{source: uint64(source.Fd())}
 	copy(request.name[:], filepath.Base(path))
 	err = ioctlAt(filepath.Dir(path), ioctlSnapshot, &request)
 	if errors.Is(err, unix.ETXTBSY) {
@@ -64,9 +65,6 @@ func Snapshot(subvolume, path string) error {
 	}
 	return err
 }
-
-// MakeWritable lets programs remove a snapshot like any directory.
-func MakeWritable(snapshot string) error { return ioctlAt(snapshot, ioctlSetFlags, new(uint64)) }
 
 // Remove removes a snapshot in one step. The kernel frees its space later.
 func Remove(snapshot string) error {

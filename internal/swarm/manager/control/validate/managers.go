@@ -21,7 +21,8 @@ type Requirement struct {
 
 // NewRequirements returns the requirements that spec adds to those of old, which is nil for a new service.
 func NewRequirements(old, spec *swarmv1.ServiceSpec) (all []Requirement) {
-	was, is := old.GetAnnotations(), spec.GetAnnotations()
+	was := old.GetAnnotations()
+	is := spec.GetAnnotations()
 	if skeplabel.HasPublish(is) && !skeplabel.SamePublish(was, is) {
 		all = append(all, Requirement{"the label " + skeplabel.Publish, "would open the ports on all addresses",
 			func(can extension.Capabilities) bool { return can.Publish }})
@@ -33,6 +34,10 @@ func NewRequirements(old, spec *swarmv1.ServiceSpec) (all []Requirement) {
 	if skeplabel.FailsOver(is) && !skeplabel.FailsOver(was) {
 		all = append(all, Requirement{"the label skep.failover=auto", "would prevent an automatic failover",
 			func(can extension.Capabilities) bool { return can.Leases }})
+	}
+	if skeplabel.FailoverWaitOf(is) > 0 && skeplabel.FailoverWaitOf(was) == 0 {
+		all = append(all, Requirement{"a duration in the label skep.failover", "would prevent an automatic failover",
+			func(can extension.Capabilities) bool { return can.LeaseReports }})
 	}
 	if tmpfs.HasOwner(spec.GetTask()) && !tmpfs.HasOwner(old.GetTask()) {
 		all = append(all, Requirement{"a tmpfs with uid or gid", "could start tasks without that owner",

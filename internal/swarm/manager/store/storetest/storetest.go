@@ -19,8 +19,14 @@ import (
 // differ, because then it has modified stored objects.
 func New(t testing.TB) *store.Store {
 	t.Helper()
+	return Observed(t, func(*swarmv1.InternalRaftRequest) {})
+}
+
+// Observed is like New, and calls observe with each transaction just before it is committed.
+func Observed(t testing.TB, observe func(*swarmv1.InternalRaftRequest)) *store.Store {
+	t.Helper()
 	s := store.New()
-	a := &singleManager{}
+	a := &singleManager{observe: observe}
 	if _, measured := t.(*testing.B); !measured {
 		a.follower = store.New()
 		t.Cleanup(func() { a.compare(t, s.View()) })
@@ -31,6 +37,8 @@ func New(t testing.TB) *store.Store {
 
 // singleManager is a Proposer that commits everything at once.
 type singleManager struct {
+	observe func(*swarmv1.InternalRaftRequest)
+
 	mu       sync.Mutex
 	index    uint64
 	follower *store.Store
@@ -45,6 +53,7 @@ func (a *singleManager) Propose(req *swarmv1.InternalRaftRequest, done func(uint
 		a.err = a.replicate(index, req)
 	}
 	a.mu.Unlock()
+	a.observe(req)
 	done(index, nil)
 }
 

@@ -13,7 +13,10 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/advice"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -22,9 +25,18 @@ import (
 // List implements skepv1.VolumesServer.
 func (s *Server) List(ctx context.Context, req *skepv1.ListVolumesRequest) (*skepv1.ListVolumesResponse, error) {
 	view := s.store.View()
-	c := &catalog{view: view, users: volumes.Users(view), standbys: volumes.StandbyStatus(view, time.Now())}
+	c := &catalog{view: view, users: records.Users(view), standbys: datagroup.StandbyStatus(view, time.Now())}
+	for name, status := range c.standbys {
+		if stored := records.StandbyOf(view, name); stored != nil && stored.IsUnchanged && s.Confirmed != nil {
+			status.Time = s.Confirmed.Last(stored.ID, stored.LastSync())
+		}
+	}
 	if s.engines != nil {
 		c.inventories = s.engines.Inventories()
+	}
+	if s.checker.Scheduler != nil {
+		c.forecasts = s.checker.Scheduler.Forecast(view, time.Now())
+		datagroup.MarkFailovers(view, c.standbys, c.forecasts)
 	}
 	var list []*volumestatus.Volume
 	if name := req.GetVolume(); name == "" {
@@ -53,16 +65,17 @@ func (s *Server) List(ctx context.Context, req *skepv1.ListVolumesRequest) (*ske
 // catalog describes volumes from one view of the store and the inventories of the engines.
 type catalog struct {
 	view        *store.View
-	users       map[string][]*volumes.User
+	users       map[string][]*records.User
 	inventories map[string]localvolume.Inventory
 	standbys    map[string]*volumestatus.Standby
+	forecasts   []*forecast.Stack
 }
 
 // all returns the named volumes that have or had data on a node, sorted by name.
 func (c *catalog) all() []*volumestatus.Volume {
 	holders := map[string][]string{} // node IDs by volume
-	for r := range volumes.All(c.view) {
-		if !r.NeverHadHome() {
+	for r := range records.All(c.view) {
+		if !r.NeverHadHome() || r.Move != nil {
 			holders[r.Name] = nil
 		}
 	}
@@ -88,7 +101,7 @@ func (c *catalog) one(name string) *volumestatus.Volume {
 			holders = append(holders, nodeID)
 		}
 	}
-	if len(holders) == 0 && volumes.Get(c.view, name) == nil {
+	if len(holders) == 0 && records.Get(c.view, name) == nil {
 		return nil
 	}
 	return c.describe(name, holders)
@@ -96,7 +109,7 @@ func (c *catalog) one(name string) *volumestatus.Volume {
 
 // describe returns a volume. holders are the IDs of the nodes that have it in their inventories.
 func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
-	r := volumes.Get(c.view, name)
+	r := records.Get(c.view, name)
 	if r == nil || r.PerNode {
 		r = &localvolume.Record{State: volumestatus.Untracked}
 	}
@@ -105,7 +118,8 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 	for _, u := range c.users[name] {
 		v.Services = append(v.Services, u.Name())
 	}
-	v.Apart = volumes.Apart(c.view, localvolume.Settings{}, r, c.users[name])
+	v.Forecast = datagroup.ForecastOf(c.forecasts, r, c.users[name])
+	v.Apart = datagroup.Apart(c.view, localvolume.Settings{}, r, c.users[name])
 	services := c.servicesByNode(name)
 	copyOn := func(n localvolume.Node) *volumestatus.Copy {
 		known := c.inventories[n.ID].Volumes[name]
@@ -116,15 +130,19 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 		v.Current = copyOn(r.Node)
 	}
 	if v.Problem() != "" {
-		v.Ways = volumes.WaysOut(c.view, nil, r)
+		v.Ways = advice.WaysOut(c.view, nil, r)
 	}
 	for i, recorded := range r.Copies {
 		if r.CopyOn(recorded.Node.ID) != &r.Copies[i] {
 			continue // a separate copy has an entry for each of its services
 		}
 		other := copyOn(recorded.Node)
+		other.Place = recorded.Place
 		other.Origin, other.Since = recorded.Origin, recorded.Since
 		v.Copies = append(v.Copies, other)
+	}
+	for _, older := range r.Renamed {
+		v.Renamed = append(v.Renamed, &volumestatus.Copy{Node: c.node(older.Node), Place: older.Place, Origin: older.Origin, Since: older.Since})
 	}
 	for _, id := range holders {
 		if id != r.Node.ID && r.CopyOn(id) == nil {
@@ -136,10 +154,13 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 	})
 	if m := r.Move; m != nil {
 		v.Move = &volumestatus.Move{
-			ID: m.ID, To: c.node(m.To), Phase: m.Phase, Automatic: m.Automatic, Copied: m.Copied, Size: m.Size,
+			ID: m.ID, Kind: m.Kind, To: c.node(m.To), Phase: m.Phase, Automatic: m.Automatic, Copied: m.Copied, Size: m.Size,
+		}
+		if h := records.HandoverOf(c.view, m.ID); h != nil && h.Error != "" {
+			v.Move.Error = h.Error + "; " + records.StuckRemedy(h)
 		}
 	}
-	if m := r.LastMove; m != nil {
+	if m := r.LastMove; m != nil && m.Kind == localvolume.PlainMove {
 		v.LastMove = &volumestatus.MoveResult{
 			ID: m.ID, From: c.node(m.From), To: c.node(m.To), At: m.At, Error: m.Error, Automatic: m.Automatic,
 		}
@@ -160,4 +181,4 @@ func (c *catalog) servicesByNode(volume string) map[string][]string {
 	return byNode
 }
 
-func (c *catalog) node(n localvolume.Node) volumestatus.Node { return volumes.DescribeNode(c.view, n) }
+func (c *catalog) node(n localvolume.Node) volumestatus.Node { return records.DescribeNode(c.view, n) }

@@ -1,16 +1,13 @@
 // Package volumeapi serves the commands of users for local volumes on the leader: the gRPC service
-// skep.v1.Volumes. Package volumecontroller carries its moves out.
+// skep.v1.Volumes. Package replacecontroller carries its operations out.
 package volumeapi
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"path"
 	"regexp"
-	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -19,9 +16,12 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/lastseen"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/precheck"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -31,9 +31,10 @@ type Server struct {
 	skepv1.UnimplementedVolumesServer
 	store   *store.Store
 	engines localvolume.Engines
+	checker precheck.Checker
 	others  Others
-	// failovers has the IDs of the standbys that are being installed.
-	failovers sync.Map
+	// Confirmed is standbycontroller.Controller.Confirmed. Without it, List shows an upper limit of the age of unchanged standbys.
+	Confirmed *lastseen.Table
 }
 
 // Others reports the resources of containers that are not tasks, by node ID. The scheduler has the same source.
@@ -41,9 +42,9 @@ type Others interface {
 	Held() (byNode map[string]*nodeset.Allocation, changed <-chan struct{})
 }
 
-// New returns a server. If engines is nil, it knows only the records. others may be nil, too.
-func New(s *store.Store, engines localvolume.Engines, others Others) *Server {
-	return &Server{store: s, engines: engines, others: others}
+// New returns a server. If the checker has only its store, the server knows only the records. others may be nil.
+func New(checker precheck.Checker, others Others) *Server {
+	return &Server{store: checker.Store, engines: checker.Engines, checker: checker, others: others}
 }
 
 // Move implements skepv1.VolumesServer. If the volume is on its way to the node, it returns that move, so
@@ -55,24 +56,22 @@ func (s *Server) Move(ctx context.Context, req *skepv1.MoveVolumeRequest) (*skep
 		reserved, _ = s.others.Held()
 	}
 	err := s.store.Update(ctx, func(tx *store.Tx) error {
-		target, err := volumes.FindNode(tx.View, req.GetNode())
+		target, err := records.FindNode(tx.View, req.GetNode())
 		if err != nil {
 			return err
 		}
-		want := volumes.MoveRequest{
+		want := replacement.MoveRequest{
 			Volume: req.GetVolume(), To: target.GetId(), Replace: req.GetReplace(), Reserved: reserved[target.GetId()],
 		}
-		switch r := volumes.Get(tx.View, want.Volume); {
+		switch r := records.Get(tx.View, want.Volume); {
 		case isSettledOn(r, want.To):
 			return nil
 		case r != nil && fulfills(r.Move, want):
 			resp.MoveId = r.Move.ID
-			for _, moving := range volumes.Moving(tx.View, r.Move.ID) {
-				resp.Volumes = append(resp.Volumes, moving.Name)
-			}
+			resp.Volumes = records.OperationOf(tx.View, r.Move.ID).Names()
 			return nil
 		}
-		resp.MoveId, resp.Volumes, err = volumes.StartMove(tx, want)
+		resp.MoveId, resp.Volumes, err = replacement.StartMove(tx, want)
 		return err
 	})
 	return resp, toStatus(err)
@@ -87,8 +86,8 @@ func isSettledOn(r *localvolume.Record, nodeID string) bool {
 }
 
 // fulfills reports whether a move, which may be nil, does what a request asks for.
-func fulfills(m *localvolume.Move, want volumes.MoveRequest) bool {
-	if m == nil || m.To.ID != want.To {
+func fulfills(m *localvolume.Move, want replacement.MoveRequest) bool {
+	if m == nil || m.Kind != localvolume.PlainMove || m.To.ID != want.To {
 		return false
 	}
 	return m.Replace || !want.Replace
@@ -96,29 +95,40 @@ func fulfills(m *localvolume.Move, want volumes.MoveRequest) bool {
 
 // CancelMove implements skepv1.VolumesServer.
 func (s *Server) CancelMove(ctx context.Context, req *skepv1.CancelMoveRequest) (*skepv1.CancelMoveResponse, error) {
-	err := s.store.Update(ctx, func(tx *store.Tx) error { return volumes.CancelMove(tx, req.GetVolume(), time.Now()) })
+	err := s.store.Update(ctx, func(tx *store.Tx) error { return replacement.Cancel(tx, req.GetVolume(), time.Now()) })
 	return &skepv1.CancelMoveResponse{}, toStatus(err)
 }
 
 // validName matches the names that engines accept for local volumes.
 var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$`)
 
+// checkName returns an error unless a name is that of a volume, or a clean path.
+func checkName(name string) error {
+	isPath := localvolume.IsDirectory(name) && name == path.Clean(name)
+	if !validName.MatchString(name) && !isPath {
+		return errorf(errdefs.ErrInvalidArgument, "%.80q is not the name of a volume", name)
+	}
+	return nil
+}
+
 // Use implements skepv1.VolumesServer.
 func (s *Server) Use(ctx context.Context, req *skepv1.UseVolumeRequest) (*skepv1.UseVolumeResponse, error) {
-	n, err := volumes.FindNode(s.store.View(), req.GetNode())
+	n, err := records.FindNode(s.store.View(), req.GetNode())
 	if err != nil {
 		return nil, toStatus(err)
 	}
 	names, found := append([]string{req.GetVolume()}, req.GetWith()...), map[string]localvolume.Facts{}
 	for _, name := range names {
-		isPath := localvolume.IsDirectory(name) && name == path.Clean(name)
-		if !validName.MatchString(name) && !isPath {
-			return nil, status.Errorf(codes.InvalidArgument, "%.80q is not the name of a volume", name)
+		if err := checkName(name); err != nil {
+			return nil, toStatus(err)
 		}
 	}
 	if req.GetReserve() {
 		err := s.store.Update(ctx, func(tx *store.Tx) error {
-			return cmp.Or(volumes.Reserve(tx, req.GetVolume(), n), volumes.SetStack(tx, req.GetVolume(), req.GetStack()))
+			if err := replacement.Reserve(tx, req.GetVolume(), n); err != nil {
+				return err
+			}
+			return replacement.SetStack(tx, req.GetVolume(), req.GetStack())
 		})
 		return &skepv1.UseVolumeResponse{}, toStatus(err)
 	}
@@ -127,11 +137,19 @@ func (s *Server) Use(ctx context.Context, req *skepv1.UseVolumeRequest) (*skepv1
 			return nil, toStatus(err)
 		}
 	}
-	err = s.store.Update(ctx, func(tx *store.Tx) (err error) {
+	err = s.store.Update(ctx, func(tx *store.Tx) error {
 		for _, name := range names {
-			err = cmp.Or(err, volumes.Use(tx, name, n.GetId(), found[name], time.Now()), volumes.SetStack(tx, name, req.GetStack()))
+			if c := records.Get(tx.View, name).CopyOn(n.GetId()); c != nil && c.Removing {
+				return records.Conflict("skep is removing the copy of %s on %s, because its standby is newer", name, c.Node)
+			}
+			if err := replacement.Use(tx, name, n.GetId(), found[name], time.Now()); err != nil {
+				return err
+			}
+			if err := replacement.SetStack(tx, name, req.GetStack()); err != nil {
+				return err
+			}
 		}
-		return err
+		return nil
 	})
 	return &skepv1.UseVolumeResponse{Verified: found[names[0]].Exists}, toStatus(err)
 }
@@ -144,7 +162,8 @@ func (s *Server) verify(ctx context.Context, n *swarmv1.Node, volume string) (lo
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	found, err := s.engines.Inspect(ctx, n.GetId(), volume)
+	d := records.DefinitionOn(records.Services(records.Users(s.store.View())[volume]), n, volume)
+	found, _, err := precheck.Find(ctx, s.engines, n.GetId(), volume, d)
 	switch name := localvolume.NodeOf(n); {
 	case err != nil:
 		return localvolume.Facts{}, nil
@@ -161,42 +180,15 @@ func (s *Server) verify(ctx context.Context, n *swarmv1.Node, volume string) (lo
 
 // GiveUp implements skepv1.VolumesServer.
 func (s *Server) GiveUp(ctx context.Context, req *skepv1.GiveUpVolumeRequest) (*skepv1.GiveUpVolumeResponse, error) {
-	err := s.store.Update(ctx, func(tx *store.Tx) error { return volumes.GiveUp(tx, req.GetVolume(), time.Now()) })
+	err := s.store.Update(ctx, func(tx *store.Tx) error { return replacement.GiveUp(tx, req.GetVolume(), time.Now()) })
 	return &skepv1.GiveUpVolumeResponse{}, toStatus(err)
-}
-
-// FailOver implements skepv1.VolumesServer.
-func (s *Server) FailOver(ctx context.Context, req *skepv1.FailOverRequest) (*skepv1.FailOverResponse, error) {
-	standby, err := volumes.CheckFailover(s.store.View(), req.GetVolume())
-	if err != nil || s.engines == nil {
-		return nil, toStatus(cmp.Or(err, errors.New("the leader has no access to the engines of nodes")))
-	}
-	if _, isRepeated := s.failovers.LoadOrStore(standby.ID, true); isRepeated {
-		return nil, status.Errorf(codes.Aborted, "a failover of volume %s is in progress", req.GetVolume())
-	}
-	defer s.failovers.Delete(standby.ID)
-	found, err := volumes.InstallStandby(ctx, s.store, s.engines, standby, func(tx *store.Tx) error {
-		_, err := volumes.CheckFailover(tx.View, req.GetVolume()) // an automatic one may just have finished
-		l := volumes.LeaseOf(tx.View, req.GetVolume())
-		if l == nil || err != nil {
-			return err
-		}
-		l.IsManual = true
-		return volumes.PutJSON(tx, localvolume.LeaseKind, l.ID, l)
-	})
-	if err != nil {
-		return nil, toStatus(err)
-	}
-	err = s.store.Update(ctx, func(tx *store.Tx) error { return volumes.FailOver(tx, standby, found, time.Now()) })
-	used, _ := json.Marshal(volumes.DescribeStandby(s.store.View(), standby)) // it cannot fail
-	return &skepv1.FailOverResponse{Standby: used}, toStatus(err)
 }
 
 // Removed implements skepv1.VolumesServer.
 func (s *Server) Removed(ctx context.Context, req *skepv1.VolumeRemovedRequest) (*skepv1.VolumeRemovedResponse, error) {
 	resp := new(skepv1.VolumeRemovedResponse)
 	err := s.store.Update(ctx, func(tx *store.Tx) (err error) {
-		resp.Ended, err = volumes.Removed(tx, req.GetVolume(), req.GetNodeIds(), req.GetEverywhere())
+		resp.Ended, err = replacement.Removed(tx, req.GetVolume(), req.GetNodeIds(), req.GetEverywhere())
 		return err
 	})
 	return resp, toStatus(err)
@@ -223,6 +215,8 @@ func toStatus(err error) error {
 		code = codes.InvalidArgument
 	case errdefs.IsNotFound(err):
 		code = codes.NotFound
+	case errdefs.IsUnavailable(err):
+		code = codes.Unavailable
 	case errdefs.IsConflict(err):
 		code = codes.Aborted
 	}

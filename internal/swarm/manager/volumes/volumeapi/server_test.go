@@ -20,7 +20,8 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
-	"github.com/skep/skep/internal/swarm/manager/volumes"
+	"github.com/skep/skep/internal/swarm/manager/volumes/loops/precheck"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumeapi"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -60,15 +61,15 @@ func inventory(names ...string) localvolume.Inventory {
 }
 
 // newStore returns a swarm with records. The node with the ID x has the hostname host-x.
-func newStore(t *testing.T, records ...*localvolume.Record) *store.Store {
+func newStore(t *testing.T, volumes ...*localvolume.Record) *store.Store {
 	t.Helper()
 	s := storetest.New(t)
 	for _, id := range []string{"a", "b", "c", "slow"} {
 		addNode(t, s, id, "host-"+id, swarmv1.NodeStatus_READY)
 	}
 	addNode(t, s, "down", "host-down", swarmv1.NodeStatus_DOWN)
-	for _, r := range records {
-		if err := s.Update(t.Context(), func(tx *store.Tx) error { return volumes.Put(tx, r) }); err != nil {
+	for _, r := range volumes {
+		if err := s.Update(t.Context(), func(tx *store.Tx) error { return records.Put(tx, r) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -93,7 +94,7 @@ func placed(name, nodeID string) *localvolume.Record {
 
 func TestMove_canBeRepeatedAndCanceled(t *testing.T) {
 	s := newStore(t, placed("db", "a"))
-	server := volumeapi.New(s, nil, nil)
+	server := volumeapi.New(precheck.Checker{Store: s}, nil)
 	move := func(node string, replace bool) (*skepv1.MoveVolumeResponse, error) {
 		return server.Move(t.Context(), &skepv1.MoveVolumeRequest{Volume: "db", Node: node, Replace: replace})
 	}
@@ -101,7 +102,7 @@ func TestMove_canBeRepeatedAndCanceled(t *testing.T) {
 		t.Fatalf("to its own node: %v, %v", resp, err)
 	}
 	first, err := move("host-b", false)
-	if err != nil || volumes.Get(s.View(), "db").Move.ID != first.GetMoveId() {
+	if err != nil || records.Get(s.View(), "db").Move.ID != first.GetMoveId() {
 		t.Fatalf("got %v, %v", first, err)
 	}
 	again, err := move("b", false)
@@ -149,7 +150,7 @@ func TestMove_countsTheReservationsOfContainers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := volumeapi.New(s, nil, others{"b": {Memory: 3 << 30}, "c": {Memory: 2 << 30}})
+	server := volumeapi.New(precheck.Checker{Store: s}, others{"b": {Memory: 3 << 30}, "c": {Memory: 2 << 30}})
 	_, err = server.Move(t.Context(), &skepv1.MoveVolumeRequest{Volume: "db", Node: "b"})
 	if want := "node host-b cannot run service db (insufficient"; !strings.Contains(fmt.Sprint(err), want) {
 		t.Errorf("to a full node: got %v, want %q", err, want)
@@ -184,8 +185,8 @@ func TestUse_checksTheNode(t *testing.T) {
 			addNode(t, s, id, hostname, swarmv1.NodeStatus_READY)
 		}
 		req := &skepv1.UseVolumeRequest{Volume: c.volume, Node: c.node}
-		resp, err := volumeapi.New(s, engines{known: known}, nil).Use(t.Context(), req)
-		current := volumes.Get(s.View(), "db").Node.ID
+		resp, err := volumeapi.New(precheck.Checker{Store: s, Engines: engines{known: known}}, nil).Use(t.Context(), req)
+		current := records.Get(s.View(), "db").Node.ID
 		if status.Code(err) != c.code || current != c.current || resp.GetVerified() != c.verified {
 			t.Errorf("%+v: got %v, %v, on %s", c, resp, err, current)
 		}
@@ -198,8 +199,8 @@ func TestRemoved_endsRecordsWithCopiesOnRemovedNodesOnly(t *testing.T) {
 			copies := []localvolume.Copy{{Node: localvolume.Node{ID: node}}}
 			s := newStore(t, &localvolume.Record{Name: "db", State: state, Copies: copies})
 			req := &skepv1.VolumeRemovedRequest{Volume: "db", Everywhere: true}
-			resp, err := volumeapi.New(s, nil, nil).Removed(t.Context(), req)
-			if ended := volumes.Get(s.View(), "db") == nil; err != nil || ended != want || resp.GetEnded() != want {
+			resp, err := volumeapi.New(precheck.Checker{Store: s}, nil).Removed(t.Context(), req)
+			if ended := records.Get(s.View(), "db") == nil; err != nil || ended != want || resp.GetEnded() != want {
 				t.Errorf("%s with a copy on the node %q: got %v, %v", state, node, resp, err)
 			}
 		}
@@ -245,7 +246,7 @@ func TestList_joinsRecordsAndInventories(t *testing.T) {
 			"a": inventory("db", strings.Repeat("f", 64)), "down": inventory("db"), "slow": inventory("db", "logs"),
 		}
 		known["a"].Volumes["logs"] = localvolume.EngineVolume{KeepsData: true, Writers: []string{"shipper"}}
-		server, start := volumeapi.New(s, engines{known: known}, nil), time.Now()
+		server, start := volumeapi.New(precheck.Checker{Store: s, Engines: engines{known: known}}, nil), time.Now()
 
 		want := `db placed
 current {Node:{ID:a,Hostname:host-a},Size:7}
@@ -275,7 +276,7 @@ func TestList_marksANodeThatHasJoinedAgain(t *testing.T) {
 	s := newStore(t, placed("db", "down"))
 	addNode(t, s, "new", "host-down", swarmv1.NodeStatus_READY)
 	want := "db placed\ncurrent {Node:{ID:down,Hostname:host-down,Down:true,Rejoined:true}}\n"
-	if got := summary(t, volumeapi.New(s, nil, nil), &skepv1.ListVolumesRequest{}); got != want {
+	if got := summary(t, volumeapi.New(precheck.Checker{Store: s}, nil), &skepv1.ListVolumesRequest{}); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
@@ -285,9 +286,9 @@ func TestUse_changesAllRecordsOrNone(t *testing.T) {
 	moving.Move = &localvolume.Move{ID: "m"}
 	s := newStore(t, placed("db", "a"), placed("wal", "a"), moving)
 	for _, c := range []struct{ with, home string }{{"moving", "a"}, {"wal", "b"}} {
-		_, err := volumeapi.New(s, nil, nil).Use(t.Context(), &skepv1.UseVolumeRequest{Volume: "db", Node: "b", With: []string{c.with}})
+		_, err := volumeapi.New(precheck.Checker{Store: s}, nil).Use(t.Context(), &skepv1.UseVolumeRequest{Volume: "db", Node: "b", With: []string{c.with}})
 		for _, name := range []string{"db", c.with} {
-			if got := volumes.Get(s.View(), name).Node.ID; got != c.home {
+			if got := records.Get(s.View(), name).Node.ID; got != c.home {
 				t.Errorf("with %s: %s is on %s: %v", c.with, name, got, err)
 			}
 		}

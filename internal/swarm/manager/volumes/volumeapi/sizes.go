@@ -25,10 +25,16 @@ func (s *Server) measure(ctx context.Context, list []*volumestatus.Volume, known
 	}
 	byNode := map[string][]target{}
 	for _, v := range list {
-		for _, c := range slices.Concat([]*volumestatus.Copy{v.Current}, v.Copies, v.Unrecorded) {
+		add := func(name string, c *volumestatus.Copy) {
 			if c != nil && !c.Node.Down && known[c.Node.ID].Answers {
-				byNode[c.Node.ID] = append(byNode[c.Node.ID], target{v.Name, c})
+				byNode[c.Node.ID] = append(byNode[c.Node.ID], target{name, c})
 			}
+		}
+		for _, c := range slices.Concat([]*volumestatus.Copy{v.Current}, v.Copies, v.Unrecorded) {
+			add(v.Name, c)
+		}
+		for _, c := range v.Renamed {
+			add(c.Place, c)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)

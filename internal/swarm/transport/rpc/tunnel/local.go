@@ -21,7 +21,8 @@ func (d *Listener) DialLocal(ctx context.Context, managerID string) (net.Conn, e
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
-	_, _ = manager.Close(), node.Close()
+	_ = manager.Close()
+	_ = node.Close()
 	return nil, err
 }
 

@@ -12,7 +12,8 @@ func socketPair() (_, _ *net.UnixConn, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	firstFile, secondFile := os.NewFile(uintptr(fds[0]), "socket"), os.NewFile(uintptr(fds[1]), "socket")
+	firstFile := os.NewFile(uintptr(fds[0]), "socket")
+	secondFile := os.NewFile(uintptr(fds[1]), "socket")
 	defer firstFile.Close() // FileConn duplicates the descriptors
 	defer secondFile.Close()
 	first, err := net.FileConn(firstFile)

@@ -1,0 +1,379 @@
+package scheduler
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/lists"
+	"github.com/skep/skep/internal/swarm/manager/nodeset"
+	"github.com/skep/skep/internal/swarm/manager/startorder"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/failover"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/forecast"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// This file works out what would become of each stack without each machine. docs/design/failover.md has the rules.
+
+const (
+	// The leader gives a node up after three heartbeats. If the leader itself is lost, the others elect a new one, which waits
+	// for noticePeriods. noticeMargin covers that election, and the creation of the new tasks.
+	noticePeriods = 6
+	noticeMargin  = 14 * time.Second
+	// installTime is the time for the installation of a standby that only has to be renamed.
+	installTime = 7 * time.Second
+	// imageCopyTime is how long after the change of a service its image counts as being on its way to a second node.
+	imageCopyTime = 10 * time.Minute
+)
+
+// Images knows which nodes have an image that is in no registry; see localvolume.Engines.
+type Images interface {
+	ImageHolders(s *swarmv1.Service) (nodeIDs []string)
+}
+
+// WithUnreachable returns a Scheduler for forecasts in which the managers with some node IDs have no vote. The store does not
+// show that a manager has stopped on a node that is up, as it does after its disk has failed. Only the leader knows.
+func (s *Scheduler) WithUnreachable(nodeIDs []string) *Scheduler {
+	other := *s
+	other.unreachable = nodeIDs
+	return &other
+}
+
+// Forecast returns the answer for each stack, and for each service outside of stacks, sorted by name. The Scheduler need not run.
+func (s *Scheduler) Forecast(view *store.View, now time.Time) []*forecast.Stack {
+	f := &forecaster{
+		Preview: s.Preview(view, now), images: s.images, takeovers: failover.CheckTakeovers(view, now),
+		arrivals: datagroup.Arrivals(view), holders: map[*swarmv1.Service][]string{}, unreachable: s.unreachable,
+	}
+	var answers []*forecast.Stack
+	answerOf := map[*swarmv1.Service]*forecast.Stack{}
+	byTitle := map[string]*forecast.Stack{}
+	for service := range view.Services.All() {
+		if skeplabel.IsOneOff(service) || service.GetSpec().GetTask().GetContainer() == nil {
+			continue
+		}
+		answer := datagroup.StackFor(service)
+		if byTitle[answer.Title()] == nil {
+			byTitle[answer.Title()] = answer
+			answers = append(answers, answer)
+		}
+		answer = byTitle[answer.Title()]
+		answer.AsksForFailover = answer.AsksForFailover || datagroup.FailsOver(service)
+		answerOf[service] = answer
+		if tasks.IsJob(service) {
+			f.jobs = append(f.jobs, service)
+		}
+	}
+	byHostname := func(a, b *swarmv1.Node) int {
+		return cmp.Compare(a.GetDescription().GetHostname(), b.GetDescription().GetHostname())
+	}
+	for _, n := range slices.SortedStableFunc(view.Nodes.All(), byHostname) {
+		if tasks.NodeDown(n) {
+			continue
+		}
+		for _, v := range f.without(n) {
+			if answer := answerOf[v.service]; answer != nil {
+				addLoss(answer, n, v.Loss)
+			}
+		}
+	}
+	slices.SortFunc(answers, func(a, b *forecast.Stack) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Title(), b.Title()))
+	})
+	return answers
+}
+
+// addLoss adds the answer for one of its services to that of a stack. The worst one counts.
+func addLoss(answer *forecast.Stack, n *swarmv1.Node, own forecast.Loss) {
+	if len(answer.Losses) == 0 || answer.Losses[len(answer.Losses)-1].NodeID != n.GetId() {
+		answer.Losses = append(answer.Losses, forecast.Loss{NodeID: n.GetId(), Hostname: localvolume.NodeOf(n).String()})
+	}
+	loss := &answer.Losses[len(answer.Losses)-1]
+	if own.Obstacle != nil && (loss.Obstacle == nil || gravity(own.Obstacle) > gravity(loss.Obstacle)) {
+		*loss = forecast.Loss{NodeID: loss.NodeID, Hostname: loss.Hostname, Outcome: forecast.StaysDown, Obstacle: own.Obstacle}
+	}
+	if loss.Obstacle != nil {
+		return
+	}
+	loss.Outcome = forecast.Returns
+	loss.Outage = max(loss.Outage, own.Outage)
+	loss.UsualLoss = max(loss.UsualLoss, own.UsualLoss)
+	loss.MaxLoss = max(loss.MaxLoss, own.MaxLoss)
+	loss.LeftBehind = lists.AppendNew(loss.LeftBehind, own.LeftBehind...)
+}
+
+// gravity ranks the obstacles of one stack, so that the answer names one that a user can mend.
+func gravity(o *forecast.Obstacle) int {
+	return 2*oneIf(o.Cause != forecast.Dependency) + oneIf(!o.IsPending)
+}
+
+// forecaster has what the losses of all machines share.
+type forecaster struct {
+	Preview
+	images      Images // may be nil
+	takeovers   failover.Takeovers
+	arrivals    []*datagroup.Claim
+	jobs        []*swarmv1.Service
+	unreachable []string
+	holders     map[*swarmv1.Service][]string // the results of images
+}
+
+// verdict is the answer for a service that does not simply go on. It returns unless it has an obstacle.
+type verdict struct {
+	service *swarmv1.Service
+	forecast.Loss
+}
+
+// nodeLoss is the loss of one machine.
+type nodeLoss struct {
+	*forecaster
+	node     *swarmv1.Node
+	recovery *recovery
+	// noMajority is nil if the managers keep their majority.
+	noMajority *forecast.Obstacle
+}
+
+// without returns the verdicts for the loss of a node. It leaves the scheduler's state as it was.
+func (f *forecaster) without(n *swarmv1.Node) (all []*verdict) {
+	view := f.round.view
+	f.cs.nodes.Remove(n.GetId())
+	defer f.cs.nodes.Update(n)
+	isLost := func(id string) bool { return id == n.GetId() || tasks.NodeDown(view.Nodes.Get(id)) }
+	loss := nodeLoss{forecaster: f, node: n, recovery: f.cs.reserveForData(f.round, f.arrivals, f.round.claims(), isLost)}
+	defer f.cs.releaseRecovery(loss.recovery)
+	if !datagroup.KeepsMajority(view, n.GetId(), f.unreachable) {
+		loss.noMajority = &forecast.Obstacle{
+			Cause: forecast.NoMajority, Reason: "the managers that are left have no majority",
+			Remedy: "keep three managers up: mend those that are down or unreachable, or add some with docker node promote",
+		}
+		all = loss.unrenewed()
+	}
+	there := slices.DeleteFunc(slices.Collect(view.Tasks.ByNode(n.GetId())), func(t *swarmv1.Task) bool { return !tasks.Wanted(t) })
+	for _, t := range lastReplicas(view, there, isLost) {
+		all = append(all, loss.ofLastReplica(t))
+	}
+	all = append(all, loss.ofGlobals(there)...)
+	for _, job := range f.jobs {
+		if v := loss.ofJob(job); v != nil {
+			all = append(all, v)
+		}
+	}
+	followStartOrder(view, all)
+	return all
+}
+
+// unrenewed returns a verdict for each service with a lease that would get no renewal: the managers have no majority, and the node of the
+// standby is lost.
+func (l nodeLoss) unrenewed() (all []*verdict) {
+	for _, c := range l.round.claims() {
+		if !l.recovery.isLost(c.NodeID) || l.recovery.isLost(c.Lease.Home.ID) {
+			continue
+		}
+		for _, t := range c.Replicas {
+			all = append(all, stopped(l.round.view.Services.Get(t.GetServiceId()), l.noMajority))
+		}
+	}
+	return all
+}
+
+func stopped(s *swarmv1.Service, o *forecast.Obstacle) *verdict {
+	return &verdict{s, forecast.Loss{Obstacle: o}}
+}
+
+// ofLastReplica returns the verdict for a service that has all its replicas on the lost machine.
+func (l nodeLoss) ofLastReplica(t *swarmv1.Task) *verdict {
+	view := l.round.view
+	s := view.Services.Get(t.GetServiceId())
+	site, roomErr := l.cs.reserveLastReplica(l.round, l.recovery, t)
+	v := l.ofData(s, site)
+	policy := s.GetSpec().GetTask().GetRestart()
+	switch {
+	case v.Obstacle != nil && (l.noMajority == nil || v.Obstacle.Cause == forecast.NoFailover):
+		return v
+	case l.noMajority != nil:
+		return stopped(s, l.noMajority)
+	case policy != nil && policy.GetCondition() == swarmv1.RestartPolicy_NONE:
+		return stopped(s, &forecast.Obstacle{
+			Cause: forecast.NoRestart, Reason: "service " + records.NameOf(s) + " is never restarted", Remedy: "give it a restart policy",
+		})
+	case roomErr != nil:
+		return stopped(s, noNode(s, roomErr))
+	}
+	if o := l.lackOfImage(s); o != nil {
+		return stopped(s, o)
+	}
+	for _, m := range localvolume.MountsOf(s, t) {
+		r := records.GetOrNew(view, m.Name)
+		isLocal := r.State != localvolume.Shared && !localvolume.IsOfSystem(m.Name) && !m.IsMachinePath
+		if m.Writes && isLocal && !slices.Contains(site.Volumes, m.Name) {
+			v.LeftBehind = append(v.LeftBehind, m.Name)
+		}
+	}
+	v.Outage += l.noticeTime()
+	return v
+}
+
+// ofData returns the part of a verdict that is due to the data of a service.
+func (l nodeLoss) ofData(s *swarmv1.Service, site *tasksite.Site) *verdict {
+	v := &verdict{service: s}
+	names := site.Volumes
+	switch {
+	case site.Wait.Text != "" && site.Record != nil && site.Record.Node.ID == l.node.GetId(): // as during a move
+		names = []string{site.Record.Name}
+	case !site.Required || site.Node != l.node.GetId():
+		return v
+	}
+	for _, name := range names {
+		takeover := l.takeovers.Of(name)
+		if takeover.Obstacle != nil {
+			return stopped(s, takeover.Obstacle)
+		}
+		if err := l.recovery.leaseErrors[takeover.Lease.ID]; err != nil {
+			return stopped(s, &forecast.Obstacle{Cause: forecast.NoNode, Reason: err.Error(), Remedy: makeRoom})
+		}
+		v.Outage = max(v.Outage, l.waitAfterNotice(takeover.Lease)+installTime)
+		v.UsualLoss = max(v.UsualLoss, takeover.Interval)
+		v.MaxLoss = max(v.MaxLoss, takeover.Lease.MaxLoss(takeover.Interval))
+	}
+	return v
+}
+
+const makeRoom = "lower the reservations, loosen the constraints, or add a node"
+
+func noNode(s *swarmv1.Service, why error) *forecast.Obstacle {
+	o := &forecast.Obstacle{Cause: forecast.NoNode, Reason: fmt.Sprintf("no other node can run %s (%v)", records.NameOf(s), why), Remedy: makeRoom}
+	if name, isLack := errors.AsType[lackError](why); isLack {
+		o.Remedy = "provide " + string(name) + " on another node"
+	}
+	return o
+}
+
+// noticeTime returns the longest time from the loss of a machine until its tasks have successors.
+func (f *forecaster) noticeTime() time.Duration {
+	period := f.round.view.Cluster().GetSpec().GetDispatcher().GetHeartbeatPeriod().AsDuration()
+	return noticePeriods*max(period, time.Second) + noticeMargin
+}
+
+// waitAfterNotice returns what the wait for a lease adds to noticeTime, in whole seconds.
+func (f *forecaster) waitAfterNotice(l *localvolume.Lease) time.Duration {
+	wait := l.Wait()
+	if l.WaitsFromRenewal() { // it runs while the leader waits for heartbeats
+		wait = max(wait-(f.noticeTime()-noticeMargin), 0)
+	}
+	return (wait + time.Second - 1).Truncate(time.Second)
+}
+
+// ofGlobals returns a verdict for each global service that runs only on the lost machine. there has that machine's tasks.
+func (l nodeLoss) ofGlobals(there []*swarmv1.Task) (all []*verdict) {
+	for _, t := range there {
+		s := l.round.view.Services.Get(t.GetServiceId())
+		if s.GetSpec().GetGlobal() != nil && tasks.Occupies(t) && !runsElsewhere(l.round.view, s, l.recovery.isLost) {
+			all = append(all, stopped(s, noNode(s, errors.New("it is global, and runs on no other"))))
+		}
+	}
+	return all
+}
+
+// ofJob returns nil unless the next run of a job would need the lost machine. A job without a schedule has its next run if a
+// failover undoes its work, so only its image counts.
+func (l nodeLoss) ofJob(job *swarmv1.Service) *verdict {
+	if slices.Contains(l.holdersOf(job), l.node.GetId()) {
+		if o := l.lackOfImage(job); o != nil {
+			return stopped(job, o)
+		}
+	}
+	view := l.round.view
+	if skeplabel.ScheduleOf(job.GetSpec()) == nil || tasks.IsGlobal(job) || !tasks.NodeSuits(l.node, job) {
+		return nil
+	}
+	t := datagroup.NextTask(view, job, localvolume.FirstSlot(job))
+	site := new(tasksite.SiteFor(view, l.cs.volumeSettings, job, t))
+	if site.Required && site.Node != l.node.GetId() {
+		return nil
+	}
+	v := l.ofData(job, site)
+	if v.Obstacle != nil {
+		return v
+	}
+	among, err := l.recovery.nodesFor(view, site)
+	if err != nil {
+		return stopped(job, noNode(job, err))
+	}
+	needs := nodeset.NewGroup(t, tasks.NetworkDrivers(t, job, view.Networks.Find), l.cs.strategy)
+	mayRun := func(n *swarmv1.Node) bool {
+		return (len(among) == 0 || slices.Contains(among, n.GetId())) && l.cs.nodes.MayFit(needs, n.GetId())
+	}
+	if !slices.ContainsFunc(slices.Collect(view.Nodes.All()), mayRun) {
+		return stopped(job, noNode(job, l.cs.explainLastReplica(view, needs, among, l.recovery)))
+	}
+	if v.MaxLoss == 0 {
+		return nil
+	}
+	v.Outage += l.noticeTime()
+	return v
+}
+
+// holdersOf returns the nodes with the image of a service, or nil if that is in a registry.
+func (f *forecaster) holdersOf(s *swarmv1.Service) []string {
+	if f.images == nil || !extension.IsUnpublished(s.GetSpec().GetTask().GetContainer()) {
+		return nil
+	}
+	if f.holders[s] == nil {
+		f.holders[s] = append([]string{}, f.images.ImageHolders(s)...)
+	}
+	return f.holders[s]
+}
+
+// lackOfImage returns an obstacle if no node that is left could get the image of a service.
+func (l nodeLoss) lackOfImage(s *swarmv1.Service) *forecast.Obstacle {
+	holders := l.holdersOf(s)
+	if holders == nil || slices.ContainsFunc(holders, func(id string) bool { return !l.recovery.isLost(id) }) {
+		return nil
+	}
+	return &forecast.Obstacle{
+		Cause: forecast.NoImage, Reason: "no other node has the image of " + records.NameOf(s) + ", and no registry",
+		Remedy:    "push it to a registry and deploy again, or see in the leader's log why skep cannot copy it",
+		IsPending: l.round.now.Sub(s.GetMeta().GetUpdatedAt().AsTime()) < imageCopyTime,
+	}
+}
+
+// followStartOrder passes the verdict of a service on to those that wait for it, until nothing changes.
+func followStartOrder(view *store.View, all []*verdict) {
+	for hasChanged := true; hasChanged; {
+		hasChanged = false
+		for _, v := range all {
+			for _, before := range startorder.Awaited(view, v.service) {
+				i := slices.IndexFunc(all, func(other *verdict) bool { return other.service == before })
+				hasChanged = i >= 0 && v.waitFor(all[i]) || hasChanged
+			}
+		}
+	}
+}
+
+// waitFor makes a verdict no better than that of a service which it waits for, and reports whether it has changed.
+func (v *verdict) waitFor(before *verdict) bool {
+	switch {
+	case v.Obstacle != nil:
+		return false
+	case before.Obstacle != nil:
+		v.Obstacle = &forecast.Obstacle{
+			Cause: forecast.Dependency, Remedy: before.Obstacle.Remedy, IsPending: before.Obstacle.IsPending,
+			Reason: fmt.Sprintf("%s waits for %s, and %s", records.NameOf(v.service), records.NameOf(before.service), before.Obstacle.Reason),
+		}
+		return true
+	case before.Outage > v.Outage:
+		v.Outage = before.Outage
+		return true
+	}
+	return false
+}

@@ -1,0 +1,172 @@
+package datagroup
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// Protection is the data that one standby should have: the parts that the services of a stack with the label
+// skep.standby have at one home. A part has a protection of its own only while no node could take it with the others.
+//
+// A volume keeps its last complete copy while protections merge or split. A round replaces all content of a standby, so
+// it never goes to a standby that is needed for other data. And a standby is removed only when each protection with a
+// volume in it has a newer, complete one.
+type Protection struct {
+	*Group
+	// Interval is the shortest one of its followers.
+	Interval time.Duration
+	// Standbys have some of the volumes, and the first has the newest data. There are several while the standby
+	// changes its node, and while protections merge or split.
+	Standbys []*localvolume.Standby
+
+	// renewable are the Standbys that are not needed for other data.
+	renewable []*localvolume.Standby
+	// warning is a problem that does not stop the rounds, or empty.
+	warning string
+	*surroundings
+}
+
+// surroundings is what all protections of a view share.
+type surroundings struct {
+	all []*Protection
+	// stacks has the services of each stack, without the jobs of skep run.
+	stacks map[string][]*swarmv1.Service
+	claims []*Claim
+}
+
+// StandbyInterval returns the interval in a service's label skep.standby, or zero.
+func StandbyInterval(s *swarmv1.Service) time.Duration {
+	return skeplabel.StandbyOf(s.GetSpec().GetAnnotations())
+}
+
+// AsksForStandby reports whether u has the label skep.standby, and the volume is its own data.
+func AsksForStandby(u *records.User, r *localvolume.Record) bool {
+	isOwn := u.Mount.NeedsHome && (MayMove(u.Mount, r) || u.Mount.IsDataPath)
+	return isOwn && IsFollower(u, r) && StandbyInterval(u.Service) > 0
+}
+
+// Protections returns all protections. No volume is in two of them.
+func Protections(v *store.View) (all []*Protection) {
+	var users map[string][]*records.User
+	for s := range v.Services.Unordered() {
+		if StandbyInterval(s) > 0 {
+			users = records.Users(v)
+			break
+		}
+	}
+	in, taken := scope{view: v, users: users, forStandby: true}, map[string]bool{}
+	for _, name := range slices.Sorted(maps.Keys(users)) {
+		r := records.Get(v, name)
+		asks := func(u *records.User) bool { return AsksForStandby(u, r) }
+		if r == nil || r.NeverHadHome() || taken[name] || !slices.ContainsFunc(users[name], asks) {
+			continue
+		}
+		part := in.partOf(r)
+		part.Records = slices.DeleteFunc(part.Records, func(r *localvolume.Record) bool { return taken[r.Name] })
+		for _, r := range part.Records {
+			taken[r.Name] = true
+		}
+		all = protect(all, Union(part))
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	standbys := records.Standbys(v)
+	shared := &surroundings{all: all, stacks: servicesByStack(v), claims: Claims(v)}
+	for _, p := range all {
+		p.surroundings = shared
+		for _, s := range p.Followers {
+			p.Interval = min(p.Interval, cmp.Or(StandbyInterval(s), p.Interval))
+		}
+		for _, s := range standbys {
+			p.claim(s, taken)
+		}
+	}
+	return all
+}
+
+func servicesByStack(v *store.View) map[string][]*swarmv1.Service {
+	stacks := map[string][]*swarmv1.Service{}
+	for s := range v.Services.All() {
+		if stack := records.StackOf(s); stack != "" && !skeplabel.IsOneOff(s) {
+			stacks[stack] = append(stacks[stack], s)
+		}
+	}
+	return stacks
+}
+
+// protect adds a part to the first protection of its stack and home that it can share a standby with, or to a new one.
+func protect(all []*Protection, part *Group) []*Protection {
+	own, stack := &Protection{Group: part, Interval: skeplabel.MaxStandby}, part.stack()
+	for _, p := range all {
+		if stack == "" || p.Home().ID != part.Home().ID || p.stack() != stack {
+			continue
+		}
+		if both := Union(p.Group, part); both.canHaveStandby() {
+			p.Group = both
+			return all
+		}
+		if p.canHaveStandby() && part.canHaveStandby() {
+			own.warning = "it is not copied together with " + p.Records[0].Name + ": no other node can run the services of both"
+		}
+	}
+	return append(all, own)
+}
+
+func (g *Group) canHaveStandby() bool {
+	return slices.ContainsFunc(slices.Collect(g.view.Nodes.All()), func(n *swarmv1.Node) bool { return g.checkStandby(n) == nil })
+}
+
+// claim adds a standby if it has some of the current data. protected has the volumes of all protections.
+func (p *Protection) claim(s *localvolume.Standby, protected map[string]bool) {
+	if !slices.ContainsFunc(p.Records, func(r *localvolume.Record) bool { _, isCopied := s.Tokens[r.Name]; return isCopied }) {
+		return
+	}
+	names := records.WithoutAbandoned(p.view, s).Volumes()
+	if s.Node.ID == p.Home().ID || !slices.ContainsFunc(names, p.Has) {
+		return
+	}
+	p.Standbys = append(p.Standbys, s)
+	others := slices.DeleteFunc(names, p.Has)
+	if !slices.ContainsFunc(others, func(name string) bool { return protected[name] }) && stackdata.WhyAway(p.view, others) == "" {
+		p.renewable = append(p.renewable, s)
+	}
+}
+
+// Tokens returns the tokens of the current data, by name. It leaves out the volumes that are yet to be created.
+func (p *Protection) Tokens() map[string]string {
+	tokens := map[string]string{}
+	for _, r := range p.Records {
+		if r.Created || r.State != localvolume.Placed {
+			tokens[r.Name] = r.Token
+		}
+	}
+	return tokens
+}
+
+// FailsOver reports whether a follower asks for an automatic failover.
+func (p *Protection) FailsOver() bool { return slices.ContainsFunc(p.Followers, FailsOver) }
+
+// slowRound is how much longer a standby may wait for one slow round before it is stale.
+const slowRound = 10 * time.Minute
+
+// IsStale reports whether the copy of a standby is older than two intervals and a minute. Without a copy, the age of the standby
+// counts. One slow round gets more time, as long as it does not fail, and the data and the standby are at hand.
+func (p *Protection) IsStale(s *localvolume.Standby, now time.Time) bool {
+	limit := localvolume.MaxLag(p.Interval)
+	mayRun := stackdata.WhyAway(p.view, s.Volumes()) == "" && !tasks.NodeDown(p.view.Nodes.Get(s.Node.ID))
+	if mayRun && s.Error == "" && 2*s.Pace <= limit {
+		limit += slowRound
+	}
+	return now.Sub(cmp.Or(s.AsOf(now), s.Created)) > limit
+}

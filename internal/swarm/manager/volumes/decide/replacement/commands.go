@@ -1,0 +1,137 @@
+package replacement
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+// GiveUp gives up the data of a volume, so that its next writer starts with an empty one. No file is deleted.
+func GiveUp(tx *store.Tx, volume string, now time.Time) error {
+	r := records.Get(tx.View, volume)
+	switch {
+	case r == nil:
+		return records.Unknown(volume)
+	case r.State == localvolume.New && !r.Unverified, r.State == localvolume.Shared:
+		return records.Conflict("volume %s has no data on a node that could be given up (it is %s)", volume, r.State)
+	}
+	if err := records.CheckIdle(tx.View, r, ""); err != nil {
+		return err
+	}
+	if err := records.AbandonStandbys(tx, r); err != nil {
+		return err
+	}
+	r.GiveUp(now)
+	return records.Put(tx, r)
+}
+
+// Use makes a node the home of a volume. found is the answer of the node, or the zero value if it cannot be asked.
+func Use(tx *store.Tx, volume, nodeID string, found localvolume.Facts, now time.Time) error {
+	n := tx.Nodes.Get(nodeID)
+	if n == nil {
+		return errdefs.ErrNotFound.WithMessage("node " + nodeID + " not found")
+	}
+	r := cmp.Or(records.Get(tx.View, volume), &localvolume.Record{Name: volume})
+	isHome := r.State == localvolume.Placed && r.Node.ID == nodeID && r.Move == nil
+	if isHome && (!found.Exists || r.Matches(found)) {
+		r.Unverified, r.Silent, r.Writer = false, nil, ""
+		if err := records.Put(tx, r); err != nil {
+			return err
+		}
+		return records.OutdateStandbys(tx, volume, now)
+	}
+	if err := records.CheckIdle(tx.View, r, nodeID); err != nil {
+		return err
+	}
+	return makeCurrent(tx, r, nodeID, found, now)
+}
+
+// makeCurrent is Use for a caller that knows that the home no longer serves. It modifies r.
+func makeCurrent(tx *store.Tx, r *localvolume.Record, nodeID string, found localvolume.Facts, now time.Time) error {
+	n := tx.Nodes.Get(nodeID)
+	hasRejoined := records.HasRejoined(tx.View, r.Node) && r.Node.Hostname == n.GetDescription().GetHostname()
+	if hasRejoined && extension.CapabilitiesOf(n.GetDescription()).IsOld() {
+		return records.Conflict("upgrade skep on %s first: a release before 0.2.0 leaves the containers of the machine's former "+
+			"node running, so two of them could write to %s", r.Node, r.Name)
+	}
+	if c := r.CopyOn(nodeID); c != nil && (c.Origin != localvolume.Found || c.Token != "" || c.Requested) {
+		found.Token = "" // it may be retired meanwhile, so the volume controller asks again
+	}
+	if r.Node.ID != nodeID {
+		if err := records.AbandonStandbys(tx, r); err != nil {
+			return err
+		}
+	}
+	r.GiveUp(now)
+	r.Place(localvolume.NodeOf(n), true)
+	r.Token, r.Writer = found.Token, found.Writer
+	return records.Put(tx, r)
+}
+
+// Removed records that a user has removed a volume from some nodes. With everywhere, the user has asked for
+// all nodes, so the copies on nodes that have left the swarm are forgotten too. It reports whether the record
+// has ended.
+func Removed(tx *store.Tx, volume string, nodeIDs []string, everywhere bool) (ended bool, err error) {
+	r := records.Get(tx.View, volume)
+	hasCopy := func(id string) bool { return id == r.Node.ID || r.CopyOn(id) != nil }
+	if r == nil || r.Move != nil || (!everywhere && !slices.ContainsFunc(nodeIDs, hasCopy)) {
+		return false, nil
+	}
+	r.Copies = slices.DeleteFunc(r.Copies, func(c localvolume.Copy) bool {
+		return slices.Contains(nodeIDs, c.Node.ID) || (everywhere && tx.Nodes.Get(c.Node.ID) == nil)
+	})
+	if r.State == localvolume.Placed && slices.Contains(nodeIDs, r.Node.ID) {
+		if err := records.RetokenStandbys(tx, r, ""); err != nil {
+			return false, err
+		}
+	}
+	isLost := r.State == localvolume.Missing || (r.State == localvolume.Placed && tx.Nodes.Get(r.Node.ID) == nil)
+	if slices.Contains(nodeIDs, r.Node.ID) || (everywhere && isLost) {
+		r.Unplace()
+	}
+	unplaced := r.State == localvolume.GivenUp || r.State == localvolume.Ambiguous
+	if unplaced && len(r.Copies) == 0 {
+		if err := records.ForgetAnonymous(tx, r); err != nil {
+			return false, err
+		}
+		return true, records.Delete(tx, volume)
+	}
+	if r.State == localvolume.Ambiguous && len(r.Copies) == 1 && r.Copies[0].Origin == localvolume.Found {
+		r.Place(r.Copies[0].Node, true)
+		r.Unverified = true
+	}
+	return false, records.Put(tx, r)
+}
+
+// Reserve makes a node the home of a directory that its first task will create there.
+func Reserve(tx *store.Tx, name string, n *swarmv1.Node) error {
+	r := cmp.Or(records.Get(tx.View, name), &localvolume.Record{Name: name, State: localvolume.New})
+	switch {
+	case r.Node.ID == n.GetId():
+		return nil
+	case !localvolume.IsDirectory(name) || !records.MayGetHome(r):
+		return records.Conflict("%s has got data meanwhile; see skep volume ls, and deploy again", name)
+	}
+	r.Place(localvolume.NodeOf(n), false)
+	r.Reserved = true
+	return records.Put(tx, r)
+}
+
+// SetStack gives data without an owner to the stack that is about to mount it. The stack's other new data then joins it,
+// whichever service starts first.
+func SetStack(tx *store.Tx, name, stack string) error {
+	r := records.Get(tx.View, name)
+	if r == nil || r.Owner != "" || stack == "" {
+		return nil
+	}
+	r.Stack = stack
+	return records.Put(tx, r)
+}

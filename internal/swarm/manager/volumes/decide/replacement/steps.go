@@ -1,0 +1,240 @@
+package replacement
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// ErrEnded means that an operation is no longer in the store, because it was canceled or undone.
+var ErrEnded = errors.New("the operation has ended")
+
+// Result is what an operation has learned on the nodes.
+type Result struct {
+	// Installed.Time is set only for a standby.
+	localvolume.Installed
+	// Found has the target's answer after the installation, and Left the home's last one, by volume.
+	Found map[string]localvolume.Facts
+	Left  map[string]localvolume.Usage
+	// IsLossless is set for a failover if the standby has got a last round after the writers had stopped.
+	IsLossless bool
+}
+
+// Obstacle returns the reason why an operation cannot go on, as far as the store shows it. The error is a
+// [*localvolume.TargetError] if another target may work.
+func Obstacle(v *store.View, op *records.Operation) error {
+	if isBroken(op) {
+		return records.Conflict("a leader with an earlier release, or skep restore, has interrupted it")
+	}
+	if op.Kind == localvolume.PlainMove && tasks.NodeDown(v.Nodes.Get(op.Home().ID)) {
+		return records.Conflict("node %s went down", op.Home())
+	}
+	for _, r := range op.Records {
+		if tasks.NodeDown(v.Nodes.Get(r.Move.To.ID)) {
+			return &localvolume.TargetError{Err: records.Conflict("node %s went down", r.Move.To)}
+		}
+	}
+	if op.IsFailover() {
+		return failoverObstacle(v, op)
+	}
+	return nil
+}
+
+// current returns the stored version of an operation, or the reason why it cannot go on.
+func current(v *store.View, id string) (*records.Operation, error) {
+	op := records.OperationOf(v, id)
+	if op == nil {
+		return nil, ErrEnded
+	}
+	return op, Obstacle(v, op)
+}
+
+// put stores an operation. All its records get its phase and its progress.
+func put(tx *store.Tx, op *records.Operation) error {
+	for _, r := range op.Records {
+		r.Move.Phase = op.Phase
+		r.Move.Copied = op.Copied
+		r.Move.Size = op.Size
+		if err := records.Put(tx, r); err != nil {
+			return err
+		}
+	}
+	if op.Handover == nil {
+		return nil
+	}
+	op.Handover.Phase = op.Phase
+	return records.PutJSON(tx, localvolume.HandoverKind, op.ID, op.Handover)
+}
+
+func clearMoves(tx *store.Tx, op *records.Operation) error {
+	for _, name := range op.Names() {
+		r := records.Get(tx.View, name)
+		r.Move = nil
+		if err := records.Put(tx, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Progress stores how much of a move is copied.
+func Progress(tx *store.Tx, id string, phase localvolume.MovePhase, copied, size int64) error {
+	op, err := current(tx.View, id)
+	if err != nil {
+		return err
+	}
+	op.Phase = phase
+	op.Copied = copied
+	op.Size = size
+	return put(tx, op)
+}
+
+// Stop enters the phase in which the orchestrator stops the tasks that are in the way.
+func Stop(tx *store.Tx, id string) error {
+	op, err := current(tx.View, id)
+	if err != nil {
+		return err
+	}
+	op.Phase = localvolume.Stopping
+	if op.Handover != nil {
+		if err := hold(tx, op.Handover); err != nil {
+			return err
+		}
+	}
+	return put(tx, op)
+}
+
+// BeginInstall is the last transaction before a node changes its files. It proves that this manager still leads, so that a
+// former leader installs nothing. note gets each record, to enter what the installation may leave on the target.
+// installs is the new Standby.Installs, if the operation has a standby.
+func BeginInstall(tx *store.Tx, id string, note func(*localvolume.Record)) (installs int, _ error) {
+	op, err := current(tx.View, id)
+	if err != nil {
+		return 0, err
+	}
+	op.Phase = localvolume.Installing
+	op.Copied = op.Size
+	for _, r := range op.Records {
+		note(r)
+	}
+	if op.IsFailover() && !op.Automatic {
+		if err := markManual(tx, op); err != nil {
+			return 0, err
+		}
+	}
+	// With Installing, an interrupted installation can be repeated over its own files.
+	err = records.ChangeStandby(tx, op.Standby, func(s *localvolume.Standby) {
+		s.Installs++
+		s.Installing = true
+		installs = s.Installs
+	})
+	if err != nil {
+		return 0, err
+	}
+	return installs, put(tx, op)
+}
+
+// Commit makes the installed data of an operation the current data, and ends the operation. For a restore, the caller
+// replaces the services in the same transaction.
+func Commit(tx *store.Tx, id string, result Result, now time.Time) error {
+	op, err := current(tx.View, id)
+	if err != nil {
+		return err
+	}
+	if left := Awaited(tx.View, op); len(left) > 0 {
+		return fmt.Errorf("task %s was started during the %s", swarmv1.TaskName(left[0]), op.Kind)
+	}
+	if err := addOlderCopies(tx, op, result.Older, now); err != nil {
+		return err
+	}
+	switch op.Kind {
+	case localvolume.PlainMove:
+		return commitMove(tx, op, result, now)
+	case localvolume.FailoverMove:
+		return commitFailover(tx, op, result, now)
+	default:
+		return commitHandover(tx, op, result, now)
+	}
+}
+
+// NoteOlderCopies records the older copies that one target has reported, while others have yet to install their data.
+func NoteOlderCopies(tx *store.Tx, id string, older map[string]string, now time.Time) error {
+	op := records.OperationOf(tx.View, id)
+	if op == nil {
+		return ErrEnded
+	}
+	return addOlderCopies(tx, op, older, now)
+}
+
+// addOlderCopies records the older copies that the targets have reported.
+func addOlderCopies(tx *store.Tx, op *records.Operation, older map[string]string, now time.Time) error {
+	for _, r := range op.Records {
+		if older[r.Name] == "" {
+			continue
+		}
+		r.AddRenamed(localvolume.Copy{Node: r.Move.To, Place: older[r.Name], Origin: localvolume.Replaced, Since: now})
+		if err := records.Put(tx, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// maxReason limits the stored reason of a failure, which may quote a node.
+const maxReason = 1000
+
+// Fail undoes an operation if it may be undone. Otherwise it stores the reason, and the leader must try again. older has the
+// copies that were made before the failure. Fail reports whether the operation has ended.
+func Fail(tx *store.Tx, id string, failure error, older map[string]string, now time.Time) (hasEnded bool, _ error) {
+	op := records.OperationOf(tx.View, id)
+	if op == nil {
+		return true, nil
+	}
+	if err := addOlderCopies(tx, op, older, now); err != nil {
+		return false, err
+	}
+	why := fmt.Sprintf("%.*s", maxReason, failure)
+	_, dueToTarget := errors.AsType[*localvolume.TargetError](failure)
+	switch {
+	case op.MayUndo():
+		return true, undo(tx, op, why, dueToTarget, now)
+	case isBroken(op):
+		return true, endHandover(tx, op, why, now)
+	}
+	op.Handover.Error = why
+	return false, put(tx, op)
+}
+
+// undo ends an operation, and lets the tasks go on with the data that the homes have.
+func undo(tx *store.Tx, op *records.Operation, why string, dueToTarget bool, now time.Time) error {
+	if op.Handover == nil {
+		return undoMove(tx, op, why, dueToTarget, now)
+	}
+	if err := release(tx, op.Handover); err != nil {
+		return err
+	}
+	return endHandover(tx, op, why, now)
+}
+
+// Cancel undoes the operation of a volume. An import or a restore that is installing can be canceled only if it cannot finish.
+// Its data then stays as it is.
+func Cancel(tx *store.Tx, volume string, now time.Time) error {
+	r := records.Get(tx.View, volume)
+	if r == nil {
+		return records.Unknown(volume)
+	}
+	if r.Move == nil {
+		return records.Conflict("volume %s is not being moved", volume)
+	}
+	op := records.OperationOf(tx.View, r.Move.ID)
+	if !op.MayUndo() && op.Handover.Error == "" {
+		return records.Conflict("the %s of volume %s is replacing its files; wait until it has ended", op.Kind, volume)
+	}
+	return undo(tx, op, "a user has canceled it", false, now)
+}

@@ -1,0 +1,244 @@
+package records
+
+import (
+	"cmp"
+	"slices"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/lists"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/constraint"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// CheckIdle returns an error if a volume takes part in an operation, or if a task writes to a copy that may be current and is not
+// on the chosen node.
+func CheckIdle(v *store.View, r *localvolume.Record, chosen string) error {
+	if err := CheckSettled(r); err != nil {
+		return err
+	}
+	return CheckUnwritten(v, r, chosen)
+}
+
+// CheckUnwritten is CheckIdle for a volume that may take part in an operation.
+func CheckUnwritten(v *store.View, r *localvolume.Record, chosen string) error {
+	for n := range v.Nodes.All() {
+		if n.GetId() == chosen || (r.Node.ID != "" && n.GetId() != r.Node.ID) {
+			continue
+		}
+		for _, t := range Occupants(v, n.GetId(), r.Name) {
+			m, _ := MountOf(v, t, r.Name)
+			service := t.GetServiceAnnotations().GetName()
+			// A task that is stopping, or that of a job, counts only while its node is up. Otherwise the data of a lost
+			// node could never be given up.
+			counts := !tasks.NodeDown(n) || (tasks.Wanted(t) && t.GetJobIteration() == nil)
+			if m.WritesAtHome() && r.SeparateCopy(service) == nil && counts {
+				return Conflict("task %s writes to volume %s on %s; stop it first, for example with docker service scale %s=0",
+					swarmv1.TaskName(t), r.Name, localvolume.NodeOf(n), service)
+			}
+		}
+	}
+	return nil
+}
+
+// StackOf returns the stack of a service, or "".
+func StackOf(s *swarmv1.Service) string {
+	return s.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack]
+}
+
+// MeetsConstraints reports whether a node meets the placement constraints of a spec.
+func MeetsConstraints(spec *swarmv1.TaskSpec, n *swarmv1.Node) bool {
+	set, _ := constraint.OfTask(spec) // invalid constraints match no node
+	return set.Match(n)
+}
+
+// HasSite reports whether the mounts of a task can affect its placement.
+func HasSite(t *swarmv1.Task) bool {
+	return localvolume.HasNamedVolume(t.GetSpec()) || localvolume.MayHaveMounts(t)
+}
+
+// RecordFor returns the record that applies to a mount, or nil. tracked is false for a directory for which no
+// service needs a home.
+func RecordFor(v *store.View, m localvolume.Mount) (r *localvolume.Record, tracked bool) {
+	needsHome := func(other localvolume.Mount) bool { return other.Name == m.Name && other.NeedsHome }
+	if m.NeedsHome || m.IsMachinePath || !localvolume.IsDirectory(m.Name) || AnyDirectoryMount(v, needsHome) {
+		return Get(v, m.Name), true
+	}
+	return nil, false
+}
+
+// AnyDirectoryMount reports whether a mount matches, among the services that can give directories a home.
+func AnyDirectoryMount(v *store.View, matches func(localvolume.Mount) bool) bool {
+	for s := range v.Services.All() {
+		labels := s.GetSpec().GetAnnotations().GetLabels()
+		isLabeled := skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) == skeplabel.VolumeWait ||
+			labels[string(skeplabel.DataPaths)] != ""
+		if isLabeled && slices.ContainsFunc(localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)), matches) {
+			return true
+		}
+	}
+	return false
+}
+
+// LastStarted returns the newest started task in the slot of t, or nil. Unless volume is empty, only tasks that
+// mount it count.
+func LastStarted(v *store.View, t *swarmv1.Task, volume string) *swarmv1.Task {
+	var last *swarmv1.Task
+	for other := range v.Tasks.BySlot(t.GetServiceId(), t.GetSlot()) {
+		_, mounts := MountOf(v, other, volume)
+		if HasStarted(other) && (mounts || volume == "") && (last == nil || ByAge(last, other) < 0) {
+			last = other
+		}
+	}
+	return last
+}
+
+// User is a service that mounts a volume.
+type User struct {
+	Service *swarmv1.Service
+	Mount   localvolume.Mount
+	// Tasks are its present and past tasks that mount the volume, the newest first.
+	Tasks []*swarmv1.Task
+}
+
+// Name returns the name of the user's service.
+func (u *User) Name() string { return NameOf(u.Service) }
+
+// NameOf returns the name of a service, which may be nil.
+func NameOf(s *swarmv1.Service) string { return s.GetSpec().GetAnnotations().GetName() }
+
+// Users returns the users of all local volumes, by volume. Services come before jobs, and older ones first.
+func Users(v *store.View) map[string][]*User {
+	users := map[string][]*User{}
+	for s := range v.Services.All() {
+		if MayUseVolumes(s) {
+			for name, u := range UsersIn(v, s) {
+				users[name] = append(users[name], u)
+			}
+		}
+	}
+	for _, list := range users {
+		slices.SortFunc(list, func(a, b *User) int {
+			return cmp.Or(lists.CompareBools(tasks.IsJob(a.Service), tasks.IsJob(b.Service)), ByAge(a.Service, b.Service))
+		})
+	}
+	return users
+}
+
+// MayUseVolumes reports whether tasks of s may mount a local volume. They may still have the previous spec.
+func MayUseVolumes(s *swarmv1.Service) bool {
+	current, previous := &swarmv1.Task{Spec: s.GetSpec().GetTask()}, &swarmv1.Task{Spec: s.GetPreviousSpec().GetTask()}
+	return HasSite(current) || HasSite(previous) || len(s.GetAnonymousVolumes()) > 0
+}
+
+// UsersIn returns the part of Users for one service: the volumes of its spec and of its tasks that have not ended.
+func UsersIn(v *store.View, s *swarmv1.Service) map[string]*User {
+	uses := map[string]*User{}
+	for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
+		uses[m.Name] = &User{Service: s, Mount: m}
+	}
+	all := slices.SortedFunc(v.Tasks.ByService(s.GetId()), func(a, b *swarmv1.Task) int { return ByAge(b, a) })
+	for _, t := range all {
+		if t.GetDesiredState() == swarmv1.TaskState_REMOVE {
+			continue
+		}
+		for _, m := range localvolume.MountsOf(s, t) {
+			if uses[m.Name] == nil && (tasks.Wanted(t) || m.PerSlot) {
+				uses[m.Name] = &User{Service: s, Mount: m}
+			}
+			if u := uses[m.Name]; u != nil {
+				u.Tasks = append(u.Tasks, t)
+				if tasks.Active(t) && m.NeedsHome && !u.Mount.NeedsHome {
+					u.Mount = m // from the previous spec
+				}
+			}
+		}
+	}
+	return uses
+}
+
+type object interface {
+	GetId() string
+	GetMeta() *swarmv1.Meta
+}
+
+// ByAge compares objects by creation time, the oldest first.
+func ByAge(a, b object) int {
+	created := func(o object) int64 { return o.GetMeta().GetCreatedAt().AsTime().UnixNano() }
+	return cmp.Or(cmp.Compare(created(a), created(b)), cmp.Compare(a.GetId(), b.GetId()))
+}
+
+// HasStarted reports whether a task may have started and written to its volumes.
+func HasStarted(t *swarmv1.Task) bool {
+	state := t.GetStatus().GetState()
+	if state < swarmv1.TaskState_STARTING || t.GetNodeId() == "" {
+		return false
+	}
+	if extension.Predecessor(t) != "" || extension.NotesOf(t).Unstarted {
+		return false
+	}
+	// A task that was stopped or rejected may never have got that far. It has a container if it has.
+	ranOnItsOwn := state <= swarmv1.TaskState_COMPLETE || state == swarmv1.TaskState_FAILED
+	return ranOnItsOwn || state == swarmv1.TaskState_ORPHANED || extension.Evicted(t.GetStatus()) ||
+		t.GetStatus().GetContainer().GetContainerId() != ""
+}
+
+// Occupants returns the tasks on a node that mount a volume and have not ended. These include tasks of
+// removed services.
+func Occupants(v *store.View, nodeID, volume string) []*swarmv1.Task {
+	var found []*swarmv1.Task
+	for t := range v.Tasks.ByNode(nodeID) {
+		if _, ok := MountOf(v, t, volume); ok && tasks.Occupies(t) {
+			found = append(found, t)
+		}
+	}
+	return found
+}
+
+// MountOf returns how a task mounts a volume, and false if it does not.
+func MountOf(v *store.View, t *swarmv1.Task, volume string) (localvolume.Mount, bool) {
+	if !localvolume.MayHaveMounts(t) {
+		return localvolume.Mount{}, false
+	}
+	for _, m := range localvolume.MountsOf(v.Services.Get(t.GetServiceId()), t) {
+		if m.Name == volume {
+			return m, true
+		}
+	}
+	return localvolume.Mount{}, false
+}
+
+// ServicesOf returns the services of a stack, the oldest first. It leaves out the jobs of skep run.
+func ServicesOf(v *store.View, stack string) []*swarmv1.Service {
+	all := slices.DeleteFunc(slices.Collect(v.Services.All()), func(s *swarmv1.Service) bool {
+		return StackOf(s) != stack || skeplabel.IsOneOff(s) || s.GetSpec().GetTask().GetContainer() == nil
+	})
+	slices.SortFunc(all, func(a, b *swarmv1.Service) int { return ByAge(a, b) })
+	return all
+}
+
+// DefinitionOn returns the driver options and labels that a task of one of some services would give to a volume on a node,
+// or nil if none gives it options. n may be nil.
+func DefinitionOn(services []*swarmv1.Service, n *swarmv1.Node, name string) *localvolume.Definition {
+	for _, s := range services {
+		slot, _, isMounted := localvolume.SlotWith(s, name)
+		if !isMounted {
+			continue
+		}
+		if d := localvolume.DefinitionOf(s, slot, n, name); d != nil {
+			return d
+		}
+	}
+	return nil
+}
+
+// Services returns the services of some users.
+func Services(users []*User) (all []*swarmv1.Service) {
+	for _, u := range users {
+		all = append(all, u.Service)
+	}
+	return all
+}

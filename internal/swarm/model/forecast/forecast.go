@@ -1,0 +1,162 @@
+// Package forecast has the managers' answer to the question of what becomes of a stack if one machine is lost. The scheduler
+// computes it. Clients get it as JSON, so fields are only added.
+package forecast
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/skep/skep/internal/lib/words"
+)
+
+// Stack is the answer for a stack, or for a service outside of stacks.
+type Stack struct {
+	Name      string
+	IsService bool `json:",omitempty"`
+	// AsksForFailover is set if one of its services asks for an automatic failover with the label skep.failover.
+	AsksForFailover bool `json:",omitempty"`
+	// Losses is sorted by hostname. It leaves out the machines without which the stack goes on, and those that are down.
+	Losses []Loss `json:",omitempty"`
+}
+
+// Loss is what becomes of a stack without one machine.
+type Loss struct {
+	NodeID, Hostname string
+	Outcome          Outcome
+	// Outage is the longest time until the tasks of a stack that returns have started. Its programs may need more.
+	Outage time.Duration `json:",omitempty"`
+	// UsualLoss and MaxLoss are the periods of writes that a failover gives up. They are zero if no data fails over.
+	UsualLoss, MaxLoss time.Duration `json:",omitempty"`
+	// LeftBehind has the volumes and paths without which tasks start on another machine.
+	LeftBehind []string `json:",omitempty"`
+	// Obstacle is set if the stack stays down.
+	Obstacle *Obstacle `json:",omitempty"`
+}
+
+// Outcome is one of the three answers.
+type Outcome string
+
+// The outcomes.
+const (
+	GoesOn    Outcome = "goes-on"    // each of its services has a replica on another machine
+	Returns   Outcome = "returns"    // some service is interrupted, and all are back without a user
+	StaysDown Outcome = "stays-down" // some service waits for a user, or for the machine
+)
+
+// Obstacle says why a stack stays down.
+type Obstacle struct {
+	Cause Cause
+	// Reason is a clause, and Remedy a command or an imperative. Neither ends with a period.
+	Reason, Remedy string
+	// IsPending is set if skep is at work on the obstacle, as during the first sync of a standby.
+	IsPending bool `json:",omitempty"`
+}
+
+// Cause is the kind of an Obstacle. Programs and metrics may rely on these values.
+type Cause string
+
+// The causes.
+const (
+	NoMajority Cause = "majority"    // the other managers have no majority
+	NoFailover Cause = "no-failover" // the data does not ask for an automatic failover
+	NoStandby  Cause = "standby"     // the data has no complete and recent copy on a node that is up
+	Starting   Cause = "starting"    // the copy is from before a service first became ready
+	NoTakeover Cause = "takeover"    // it has no lease, or the standby's node could not install the copy
+	NoImage    Cause = "image"       // no other node has an image, and no registry
+	NoNode     Cause = "placement"   // no other node can run a service
+	NoRestart  Cause = "restart"     // the restart condition of a service is none
+	Dependency Cause = "dependency"  // a service waits for one that stays down
+)
+
+// Title returns "stack NAME" or "service NAME".
+func (s *Stack) Title() string {
+	if s.IsService {
+		return "service " + s.Name
+	}
+	return "stack " + s.Name
+}
+
+// Without returns the answer for the node with an ID. s may be nil.
+func (s *Stack) Without(nodeID string) Loss {
+	if s != nil {
+		for _, loss := range s.Losses {
+			if loss.NodeID == nodeID {
+				return loss
+			}
+		}
+	}
+	return Loss{NodeID: nodeID, Outcome: GoesOn}
+}
+
+// Threat is an obstacle, with the hostnames of the machines for which it is the answer.
+type Threat struct {
+	Obstacle
+	Hostnames []string
+}
+
+// Threats returns the different reasons why the stack would stay down. s may be nil.
+func (s *Stack) Threats() (all []Threat) {
+	if s == nil {
+		return nil
+	}
+	for _, loss := range s.Losses {
+		if loss.Obstacle == nil {
+			continue
+		}
+		i := slices.IndexFunc(all, func(t Threat) bool { return t.Obstacle == *loss.Obstacle })
+		if i < 0 {
+			i = len(all)
+			all = append(all, Threat{Obstacle: *loss.Obstacle})
+		}
+		all[i].Hostnames = append(all[i].Hostnames, loss.Hostname)
+	}
+	return all
+}
+
+// Sentences returns the words that follow the title of a stack, for each failover and for each threat with its remedy. It leaves
+// out the machines without which only some tasks start again.
+func (s *Stack) Sentences() (all []string) {
+	for _, loss := range s.Losses {
+		if loss.MaxLoss > 0 || len(loss.LeftBehind) > 0 {
+			all = append(all, loss.Text())
+		}
+	}
+	for _, t := range s.Threats() {
+		all = append(all, t.Advice())
+	}
+	return all
+}
+
+// Advice is Text with the remedy.
+func (t Threat) Advice() string {
+	if t.IsPending {
+		return "for now " + t.Text()
+	}
+	return t.Text() + "; " + t.Remedy
+}
+
+// Text returns the words that follow the title of a stack, without the remedy.
+func (t Threat) Text() string {
+	return fmt.Sprintf("stays down if %s dies: %s", strings.Join(t.Hostnames, " or "), t.Reason)
+}
+
+// Text returns the words that follow the title of a stack, without the remedy.
+func (l Loss) Text() string {
+	switch l.Outcome {
+	case GoesOn:
+		return "goes on if " + l.Hostname + " dies"
+	case StaysDown:
+		return Threat{*l.Obstacle, []string{l.Hostname}}.Text()
+	default:
+	}
+	text := fmt.Sprintf("is back within %s if %s dies", words.Duration(l.Outage), l.Hostname)
+	if l.MaxLoss > 0 {
+		text += fmt.Sprintf(", without its last writes: usually up to %s, at most %s", words.Duration(l.UsualLoss), words.Duration(l.MaxLoss))
+	}
+	if len(l.LeftBehind) > 0 {
+		text += "; it starts without " + words.List(l.LeftBehind)
+	}
+	return text
+}

@@ -1,0 +1,109 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+// failoverFindings returns a note for each recent failover, and a fault for each one that has left writes on a node that has
+// returned.
+func failoverFindings(v *store.View, now time.Time) (faults, notes []finding.Finding) {
+	for _, f := range records.Failovers(v) {
+		if f.IsAutomatic && now.Sub(f.At) < localvolume.FailoverNews {
+			notes = append(notes, failoverEvent(f))
+		}
+		maps.DeleteFunc(f.Copies, func(name, place string) bool {
+			isHomeAgain := cmp.Or(records.Get(v, name), &localvolume.Record{}).Node.ID == f.From.ID
+			return place == "" || (isHomeAgain && localvolume.OlderSince(place).IsZero()) // the record lacks its new name
+		})
+		places := slices.Sorted(maps.Values(f.Copies))
+		if len(places) > 0 && v.Nodes.Get(f.From.ID) != nil {
+			faults = append(faults, finding.Finding{
+				Check: finding.Volume, Subject: "writes before failover " + f.ID, Remedy: keptWritesRemedy(f, places), DeletesData: true,
+				Cause: fmt.Sprintf("Node %s has the copy of %s that a failover has given up. Any writes there from after %s are missing from the current data: %s.",
+					f.From, f.Owner, utc(f.DataTime), words.List(places)),
+				Scope: finding.Scope{Kind: finding.InStore, Node: memberOf(v.Nodes.Get(f.From.ID)).Hostname},
+			})
+		}
+	}
+	cleanFindings(faults)
+	cleanFindings(notes)
+	return faults, notes
+}
+
+// failoverEvent returns the note about an automatic failover.
+func failoverEvent(f *localvolume.Failover) finding.Finding {
+	why := fmt.Sprintf("%s after node %s was lost", f.At.Sub(f.LastContact).Round(time.Second), f.From)
+	switch f.Cause {
+	case localvolume.BrokenDisk:
+		why = fmt.Sprintf("because node %s could not write to its disk", f.From)
+	case localvolume.UnsteadyNetwork:
+		why = fmt.Sprintf("because node %s kept losing its network", f.From)
+	default:
+	}
+	event := finding.Finding{
+		Check: finding.Volume, Subject: "failover " + f.ID, Since: f.At, IsEvent: true,
+		Cause:  fmt.Sprintf("The %s has switched to its standby on %s, %s. ", f.Owner, f.To, why),
+		Remedy: fmt.Sprintf("Those writes were left on %s. While it is up and has them, skep doctor says how to save them.", f.From),
+	}
+	if f.IsLossless {
+		event.Cause += "No write is missing."
+		event.Remedy = fmt.Sprintf("Check the network of %s.", f.From)
+		return event
+	}
+	event.Cause += "What was written from " + utc(f.DataTime) + " until the switch is missing."
+	return event
+}
+
+// leaseOutages returns a sentence for each owner whose lease cannot be renewed without a leader, as far as that shows here.
+func leaseOutages(v *store.View, members []Member) (sentences []string) {
+	for _, l := range records.Leases(v) {
+		isMissing := func(m Member) bool { return m.Facts == nil && (m.ID == l.Home.ID || m.ID == l.Witness.ID) }
+		if r := records.Get(v, l.Volumes[0]); r != nil && slices.ContainsFunc(members, isMissing) {
+			sentences = append(sentences, printable(fmt.Sprintf(
+				"The %s is probably down: without a leader, its home %s serves only while it reaches %s.", r.OwnerText(), l.Home, l.Witness)))
+		}
+	}
+	return sentences
+}
+
+func keptWritesRemedy(f *localvolume.Failover, places []string) string {
+	node := f.From
+	// An archive with the name of a bound volume, and not of its directory, can be imported again.
+	var exported []string
+	for name, place := range f.Copies {
+		if localvolume.OlderSince(place).IsZero() {
+			place = name
+		}
+		exported = append(exported, place)
+	}
+	slices.Sort(exported)
+	var names, paths, removals []string
+	for _, place := range places {
+		if localvolume.IsDirectory(place) {
+			paths = append(paths, place)
+		} else {
+			names = append(names, node.String()+"/"+place)
+		}
+	}
+	if len(names) > 0 {
+		removals = append(removals, "run docker volume rm "+strings.Join(names, " "))
+	}
+	if len(paths) > 0 {
+		removals = append(removals, fmt.Sprintf("delete or move %s on %s", words.List(paths), node))
+	}
+	return fmt.Sprintf("If you need them, save the copy with skep volume export --node %s -o older-%.6s.tar %s. Then %s.",
+		node, f.ID, strings.Join(exported, " "), strings.Join(removals, ", and "))
+}
+
+func utc(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }

@@ -1,0 +1,66 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+func TestFailover_isNewsForADayAndItsOldCopyAFaultUntilItIsGone(t *testing.T) {
+	copied := time.Date(2027, 1, 1, 3, 10, 0, 0, time.UTC)
+	f := localvolume.Failover{
+		ID: "f", Owner: "stack shop", From: localvolume.Node{ID: "n1"}, To: localvolume.Node{ID: "n2"}, IsAutomatic: true,
+		DataTime: copied, LastContact: copied.Add(40 * time.Second), At: copied.Add(95 * time.Second),
+		Copies: map[string]string{"db": "db", "/srv/up": "/srv/up", "unseen": "", "/back": "/back"},
+	}
+	s := storetest.New(t)
+	err := s.Update(t.Context(), func(tx *store.Tx) error {
+		back := &localvolume.Record{Name: "/back", State: localvolume.Placed, Node: f.From}
+		if err := tx.Create(&swarmv1.Node{Id: "n1"}); err != nil {
+			return err
+		}
+		if err := records.Put(tx, back); err != nil {
+			return err
+		}
+		return records.PutJSON(tx, localvolume.FailoverKind, f.ID, f)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, notes := failoverFindings(s.View(), f.At)
+	if len(notes) != 1 || !notes[0].IsEvent || !strings.Contains(notes[0].Cause, "written from 2027-01-01 03:10:00 UTC until") {
+		t.Errorf("the notes are %+v", notes)
+	}
+	const remedy = "--node n1 -o older-f.tar /srv/up db. Then run docker volume rm n1/db, and delete or move /srv/up on n1."
+	faults, notes := failoverFindings(s.View(), f.At.Add(25*time.Hour))
+	if len(notes) > 0 || len(faults) != 1 || !strings.HasSuffix(faults[0].Remedy, remedy) || !faults[0].DeletesData {
+		t.Errorf("a day later, the faults are %+v, and the notes %+v", faults, notes)
+	}
+}
+
+func TestLostMajority_namesTheStacksThatLackTheirStandbysNode(t *testing.T) {
+	l := localvolume.Lease{ID: "l", Home: localvolume.Node{ID: "n1"}, Witness: localvolume.Node{ID: "n2"}, Volumes: []string{"db"}}
+	s := storetest.New(t)
+	err := s.Update(t.Context(), func(tx *store.Tx) error {
+		if err := records.Put(tx, &localvolume.Record{Name: "db", Stack: "shop"}); err != nil {
+			return err
+		}
+		return records.PutJSON(tx, localvolume.LeaseKind, l.ID, l)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for silent, want := range map[string]bool{"n2": true, "n3": false} {
+		members := []Member{{ID: silent, Manager: true}}
+		report := Diagnose(Facts{Nodes: members, Swarm: &SwarmFacts{WithoutLeader: leaseOutages(s.View(), members)}})
+		if cause := report.Findings[0].Cause; strings.Contains(cause, "stack shop is probably down") != want {
+			t.Errorf("without %s: %s", silent, cause)
+		}
+	}
+}

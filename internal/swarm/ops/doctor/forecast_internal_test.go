@@ -1,0 +1,87 @@
+package doctor
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/forecast"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+)
+
+func stateWith(t *testing.T, all ...*localvolume.Record) *store.View {
+	t.Helper()
+	s := storetest.New(t)
+	err := s.Update(t.Context(), func(tx *store.Tx) error {
+		for _, id := range []string{"n1", "n2"} {
+			if err := tx.Create(&swarmv1.Node{Id: id, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY}}); err != nil {
+				return err
+			}
+		}
+		for _, r := range all {
+			if err := records.Put(tx, r); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s.View()
+}
+
+func TestForecasts_areAFaultOnlyIfALastingObstacleBreaksAPromise(t *testing.T) {
+	for name, c := range map[string]struct {
+		obstacle      forecast.Obstacle
+		asks          bool
+		faults, notes int
+	}{
+		"a broken promise":        {obstacle: forecast.Obstacle{Cause: forecast.NoNode}, asks: true, faults: 1},
+		"work in progress":        {obstacle: forecast.Obstacle{Cause: forecast.NoStandby, IsPending: true}, asks: true, notes: 1},
+		"no promise":              {obstacle: forecast.Obstacle{Cause: forecast.NoFailover}},
+		"an image on one machine": {obstacle: forecast.Obstacle{Cause: forecast.NoImage}, notes: 1},
+	} {
+		c.obstacle.Reason = "it is so"
+		c.obstacle.Remedy = "mend that"
+		answer := &forecast.Stack{Name: "shop", AsksForFailover: c.asks, Losses: []forecast.Loss{
+			{NodeID: "n1", Hostname: "n1", Outcome: forecast.StaysDown, Obstacle: &c.obstacle},
+		}}
+		var facts SwarmFacts
+		facts.checkForecasts(stateWith(t), []*forecast.Stack{answer}, nil)
+		if len(facts.Findings) != c.faults || len(facts.Notes) != c.notes {
+			t.Errorf("%s: the faults are %+v, and the notes %+v", name, facts.Findings, facts.Notes)
+		}
+		for _, f := range slices.Concat(facts.Findings, facts.Notes) {
+			if f.Cause != "The stack shop stays down if n1 dies: it is so." || f.Remedy != "Mend that." {
+				t.Errorf("%s: the finding is %+v", name, f)
+			}
+		}
+	}
+}
+
+func TestLeftovers_areNamedWithOneCommandForEachNode(t *testing.T) {
+	home := localvolume.Node{ID: "n1", Hostname: "n1"}
+	other := localvolume.Node{ID: "n2", Hostname: "n2"}
+	var all []*localvolume.Record
+	for _, name := range []string{"db", "files", "/srv/uploads"} {
+		r := &localvolume.Record{Name: name, Owner: "web"}
+		r.Place(home, true)
+		r.AddCopy(localvolume.Copy{Node: other, Place: name, Origin: localvolume.Moved})
+		all = append(all, r)
+	}
+	found := findLeftovers(stateWith(t, all...))
+	if len(found) != 1 {
+		t.Fatalf("the leftovers are %+v", found)
+	}
+	found[0].size = 3 << 20
+	note := found[0].note()
+	const remedy = "run docker volume rm n2/db n2/files, and delete /srv/uploads on n2."
+	if !strings.Contains(note.Cause, "3 older copies that no service uses, with 3MiB") || !strings.HasSuffix(note.Remedy, remedy) {
+		t.Errorf("the note is %+v", note)
+	}
+}

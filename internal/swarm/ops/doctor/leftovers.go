@@ -1,0 +1,133 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/docker/go-units"
+
+	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
+)
+
+// measureTimeout limits the measuring of all leftovers.
+const measureTimeout = 3 * time.Second
+
+// leftovers are the older copies on one node that stay until a user removes them.
+type leftovers struct {
+	node   localvolume.Node
+	places []string
+	// size is in bytes. It is negative if the node has not measured them.
+	size int64
+}
+
+// findLeftovers returns the leftovers of each node that is up, sorted by hostname. It leaves out the copies that skep removes by
+// itself, and those of failovers, which are faults.
+func findLeftovers(v *store.View) []*leftovers {
+	handled := map[[2]string]bool{} // by the ID of the node, and the place
+	for _, f := range records.Failovers(v) {
+		for _, place := range f.Copies {
+			handled[[2]string{f.From.ID, place}] = true
+		}
+	}
+	for _, p := range datagroup.Protections(v) {
+		for _, c := range p.LeftCopies() {
+			handled[[2]string{c.Node.ID, c.Place}] = true
+		}
+	}
+	byNode := map[string]*leftovers{}
+	for r := range records.All(v) {
+		// Without a home, any copy may be the one to choose. A path that no service writes to belongs to a project.
+		if r.State != localvolume.Placed || r.Move != nil || r.Owner == "" || tasks.NodeDown(v.Nodes.Get(r.Node.ID)) {
+			continue
+		}
+		for _, c := range slices.Concat(r.Copies, r.Renamed) {
+			isInUse := c.Origin == localvolume.Separate || localvolume.OlderSince(c.Place).IsZero() && len(records.Occupants(v, c.Node.ID, r.Name)) > 0
+			if c.Place == "" || isInUse || handled[[2]string{c.Node.ID, c.Place}] || tasks.NodeDown(v.Nodes.Get(c.Node.ID)) {
+				continue
+			}
+			byNode[c.Node.ID] = cmp.Or(byNode[c.Node.ID], &leftovers{node: c.Node, size: -1})
+			byNode[c.Node.ID].places = append(byNode[c.Node.ID].places, c.Place)
+		}
+	}
+	return slices.SortedFunc(maps.Values(byNode), func(a, b *leftovers) int { return cmp.Compare(a.node.String(), b.node.String()) })
+}
+
+// measureLeftovers sets the sizes that the nodes report in time.
+func measureLeftovers(ctx context.Context, engines localvolume.Engines, all []*leftovers) {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	var measuring sync.WaitGroup
+	for _, l := range all {
+		measuring.Go(func() {
+			var size int64
+			for _, place := range l.places {
+				usage, err := engines.Usage(ctx, l.node.ID, place, 0)
+				if err != nil {
+					return
+				}
+				size += usage.Bytes
+			}
+			l.size = size
+		})
+	}
+	measuring.Wait()
+}
+
+// note returns the advice about the leftovers.
+func (l *leftovers) note() finding.Finding {
+	slices.Sort(l.places)
+	var volumes, paths, removals []string
+	for _, place := range l.places {
+		if localvolume.IsDirectory(place) {
+			paths = append(paths, place)
+		} else {
+			volumes = append(volumes, l.node.String()+"/"+place)
+		}
+	}
+	if len(volumes) > 0 {
+		removals = append(removals, "run docker volume rm "+strings.Join(volumes, " "))
+	}
+	if len(paths) > 0 {
+		removals = append(removals, fmt.Sprintf("delete %s on %s", words.List(paths), l.node))
+	}
+	size := "; skep volume ls has the sizes"
+	if l.size >= 0 {
+		size = ", with " + units.BytesSize(float64(l.size))
+	}
+	return finding.Finding{
+		Check: finding.Volume, DeletesData: true,
+		Cause:  printable(fmt.Sprintf("Node %s has %s that no service uses%s.", l.node, olderCopies(len(l.places)), size)),
+		Remedy: printable("Once you no longer need to go back, " + strings.Join(removals, ", and ") + "."),
+	}
+}
+
+func olderCopies(count int) string {
+	if count == 1 {
+		return "an older copy"
+	}
+	return fmt.Sprintf("%d older copies", count)
+}
+
+// leftoverNotes returns a note for each node with leftovers. A quick examination does not measure them.
+func (d *Doctor) leftoverNotes(ctx context.Context, v *store.View, quick bool) (notes []finding.Finding) {
+	all := findLeftovers(v)
+	if !quick && d.cfg.Engines != nil {
+		measureLeftovers(ctx, d.cfg.Engines, all)
+	}
+	for _, l := range all {
+		notes = append(notes, l.note())
+	}
+	return notes
+}

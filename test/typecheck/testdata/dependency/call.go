@@ -1,0 +1,5 @@
+// Package dependency compiles only on Linux.
+package dependency
+
+// Call calls a function that only Linux has.
+func Call() { onlyOnLinux() }
