@@ -13,6 +13,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
+
+	"github.com/skep/skep/internal/lib/backoff"
 )
 
 // engine is a client of the Docker Engine's API. The client is replaced when the engine has
@@ -68,6 +70,43 @@ func (e *engine) connect(ctx context.Context) (net.Conn, error) {
 func (e *engine) api() *client.Client { return e.client.Load() }
 
 func (e *engine) close() { _ = e.api().Close() }
+
+// answerGrace is how long a canceled request that creates or starts a container still waits for its answer.
+const answerGrace = 30 * time.Second
+
+// untilAnswered returns the context for a request that creates or starts a container. It ends answerGrace after ctx.
+//
+// An engine finishes such a request also if its client has left. If the executor returned at once, the Stop or Remove that
+// follows would find nothing to do, and the container would appear or start afterwards.
+func untilAnswered(ctx context.Context) (context.Context, context.CancelFunc) {
+	if ctx.Err() != nil {
+		return context.WithCancel(ctx) // no request is sent
+	}
+	request, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		if backoff.Sleep(request, answerGrace) == nil {
+			cancel()
+		}
+	})
+	return request, func() {
+		stop()
+		cancel()
+	}
+}
+
+func (e *engine) createContainer(ctx context.Context, options client.ContainerCreateOptions) (id string, _ error) {
+	ctx, cancel := untilAnswered(ctx)
+	defer cancel()
+	made, err := e.api().ContainerCreate(ctx, options)
+	return made.ID, err
+}
+
+func (e *engine) startContainer(ctx context.Context, id string) error {
+	ctx, cancel := untilAnswered(ctx)
+	defer cancel()
+	_, err := e.api().ContainerStart(ctx, id, client.ContainerStartOptions{})
+	return err
+}
 
 // startTime returns when the engine has started, or zero if that is not known. The API has no such field, but an engine
 // creates its default bridge network anew at each start.

@@ -115,7 +115,7 @@ func (e *Executor) createAndConnect(
 	ctx context.Context, t *swarmv1.Task, request client.ContainerCreateOptions, endpoints []containerspec.Endpoint,
 ) error {
 	e.snapshots.drop(t.GetId())
-	made, err := e.engine.api().ContainerCreate(ctx, request)
+	id, err := e.engine.createContainer(ctx, request)
 	if errdefs.IsConflict(err) {
 		found, findErr := e.find(ctx, t)
 		switch {
@@ -128,12 +128,12 @@ func (e *Executor) createAndConnect(
 		if err := e.remove(ctx, t.GetId(), found.ID, localvolume.TaskKeepsAnonymous(t)); err != nil {
 			return err
 		}
-		made, err = e.engine.api().ContainerCreate(ctx, request)
+		id, err = e.engine.createContainer(ctx, request)
 	}
 	if err != nil {
 		return engineError(ctx, err)
 	}
-	return e.connect(ctx, made.ID, endpoints[min(1, len(endpoints)):]) // the request has the first endpoint
+	return e.connect(ctx, id, endpoints[min(1, len(endpoints)):]) // the request has the first endpoint
 }
 
 // connect adds endpoints to the container with the given ID.

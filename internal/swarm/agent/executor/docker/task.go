@@ -174,8 +174,7 @@ func (e *Executor) startContainer(ctx context.Context, t *swarmv1.Task, c *conta
 	if err := e.joinEngines(ctx, t, c, moving); err != nil {
 		return err
 	}
-	_, err = e.engine.api().ContainerStart(ctx, c.ID, client.ContainerStartOptions{})
-	return engineError(ctx, err)
+	return engineError(ctx, e.engine.startContainer(ctx, c.ID))
 }
 
 func startFailure(ctx context.Context, err error) error {
