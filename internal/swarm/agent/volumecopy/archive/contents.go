@@ -6,21 +6,31 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/json"
+	"fmt"
 	"io"
 	"strings"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // An export is a PAX archive. Its first and last entry are the directory "./", each with a comment, which other
 // programs ignore. The first has exportComment and the names of the volumes in JSON. The last has sumComment and the
 // XXH64 of all bytes up to the end of the previous entry, without its padding.
 //
-// If it has anonymous volumes, the second entry is "./" too, with anonymousComment and Contents.Anonymous in JSON.
+// If it has data of a stack, the second entry is "./" too, with anonymousComment and Contents.Anonymous in JSON.
 // Older releases ignore that comment.
+//
+// A file with large holes has only its data; see package sparsetar. Older releases read its holes as zeros.
 const (
 	commentRecord    = "comment"
 	exportComment    = "skep export 1 "
 	anonymousComment = "skep anonymous "
+	sumComment       = "skep checksum "
 )
+
+func checksumComment(sum *xxhash.Digest) string {
+	return fmt.Sprintf("%s%016x", sumComment, sum.Sum64())
+}
 
 // maxContents is the most bytes that ReadContents keeps in memory.
 const maxContents = 4 << 20
@@ -28,7 +38,8 @@ const maxContents = 4 << 20
 // Contents is what an export says about itself. It is not trusted.
 type Contents struct {
 	Names []string
-	// Anonymous has the names of the anonymous volumes, by volumestatus.StackVolume.Mount.
+	// Anonymous has the names of the anonymous volumes, by volumestatus.StackVolume.Mount. From release 0.5.0 on, it also has
+	// all data of a stack by its Keys.
 	Anonymous map[string]string
 }
 

@@ -18,6 +18,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/lib/sparsetar"
 )
 
 // maxPadding is the most bytes that may follow the end of a tar archive.
@@ -41,7 +43,7 @@ func Import(ctx context.Context, r io.Reader, to map[string]Destination) error {
 		return damaged(err)
 	}
 	sum := xxhash.New()
-	entries := tar.NewReader(io.TeeReader(io.MultiReader(r, cutOff{}), sum))
+	entries := sparsetar.NewReader(io.TeeReader(io.MultiReader(r, cutOff{}), sum))
 	for ctx.Err() == nil {
 		want := checksumComment(sum)
 		h, err := entries.Next()

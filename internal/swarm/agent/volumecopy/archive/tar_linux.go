@@ -13,13 +13,12 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/lib/sparsetar"
 )
 
-// The format of an export is described at exportComment.
-const (
-	sumComment  = "skep checksum "
-	xattrRecord = "SCHILY.xattr."
-)
+// xattrRecord begins the records with extended attributes. The format of an export is described at exportComment.
+const xattrRecord = "SCHILY.xattr."
 
 // Owner has the first IDs of an engine's userns-remap, or zeros. Tar archives have the IDs that containers see.
 type Owner struct{ RootUID, RootGID int }
@@ -33,7 +32,7 @@ func isMapped(id uint32, root int) bool { return root == 0 || id == 0 || id-uint
 func WriteTar(ctx context.Context, w io.Writer, contents Contents, roots []string, owner Owner, confirm func() error) error {
 	out, sum := bufio.NewWriterSize(w, bufferSize), xxhash.New()
 	t := &tarWriter{
-		Writer: tar.NewWriter(io.MultiWriter(sum, out)), Owner: owner,
+		Writer: sparsetar.NewWriter(io.MultiWriter(sum, out)), Owner: owner,
 		links: map[inode]string{}, buf: make([]byte, bufferSize),
 	}
 	first, err := openRoot(roots[0], t.buf)
@@ -78,12 +77,8 @@ func WriteTar(ctx context.Context, w io.Writer, contents Contents, roots []strin
 	return cmp.Or(t.WriteHeader(top), t.Close(), out.Flush())
 }
 
-func checksumComment(sum *xxhash.Digest) string {
-	return fmt.Sprintf("%s%016x", sumComment, sum.Sum64())
-}
-
 type tarWriter struct {
-	*tar.Writer
+	*sparsetar.Writer
 	Owner
 	links map[inode]string // the first name of each file that has several
 	buf   []byte
@@ -104,27 +99,47 @@ func (t *tarWriter) write(ctx context.Context, at file, name string) error {
 
 func (t *tarWriter) writeAndClose(ctx context.Context, f *openFile, name string) (err error) {
 	defer f.close()
-	cache := guardCache(f)
-	defer cache.close()
 	h := t.header(f, name)
 	if !isMapped(f.attributes.uid, t.RootUID) || !isMapped(f.attributes.gid, t.RootGID) {
 		return fmt.Errorf("its owner %d:%d is outside the 65,536 IDs of the engine's userns-remap; change the owner, or "+
 			"copy the data by hand", f.attributes.uid, f.attributes.gid)
 	}
 	if name != "." {
-		err = t.WriteHeader(h)
-	}
-	for offset := int64(0); offset < h.Size && err == nil; offset += bufferSize {
-		data := t.buf[:min(bufferSize, h.Size-offset)]
-		cache.beforeRead(offset)
-		if err = readAt(f.fd, data, offset); err == nil {
-			_, err = t.Write(data)
-		}
+		err = t.writeEntry(f, h)
 	}
 	for i := 0; i < len(f.names) && err == nil; i++ {
 		err = withName(f.names[i], t.write(ctx, file{f.fd, f.names[i], notOpen}, name+"/"+f.names[i]))
 	}
 	return err
+}
+
+// writeEntry writes the header of a file, and the data of a regular one.
+func (t *tarWriter) writeEntry(f *openFile, h *tar.Header) error {
+	if h.Size-f.st.Blocks*512 >= minHole {
+		extents, err := findExtents(f.fd, h.Size)
+		if err != nil {
+			return err
+		}
+		sparsetar.SetExtents(h, extents)
+	}
+	if err := t.WriteHeader(h); err != nil {
+		return err
+	}
+	cache := guardCache(f)
+	defer cache.close()
+	for _, e := range sparsetar.Extents(h) {
+		for offset := e.Offset; offset < e.End(); offset += bufferSize {
+			data := t.buf[:min(bufferSize, e.End()-offset)]
+			cache.beforeRead(offset)
+			if err := readAt(f.fd, data, offset); err != nil {
+				return err
+			}
+			if _, err := t.Write(data); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // tarKinds has the kinds of files by their flags in tar. It is never changed.

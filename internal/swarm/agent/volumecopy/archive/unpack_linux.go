@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/lib/sparsetar"
 )
 
 // Destination is where an untrusted tar archive is staged.
@@ -94,7 +96,7 @@ func (u *unpacker) create(f file, h *tar.Header, content io.Reader) (err error) 
 	case tar.TypeSymlink:
 		err = unix.Symlinkat(h.Linkname, f.dir, f.name)
 	case tar.TypeReg, tar.TypeGNUSparse:
-		kind, err = unix.S_IFREG, u.createRegular(f, h.Size, content)
+		kind, err = unix.S_IFREG, u.createRegular(f, h, content)
 	case tar.TypeFifo, tar.TypeChar, tar.TypeBlock:
 		err = unix.Mknodat(f.dir, f.name, kind, int(unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor))))
 	default:
@@ -125,21 +127,37 @@ func isPortable(xattrName string) bool {
 	return namespace == "user" || namespace == "trusted" || namespace == "system" || xattrName == "security.capability"
 }
 
-// createRegular creates a regular file. Long runs of zeros become holes, which tar has filled.
-func (u *unpacker) createRegular(f file, size int64, content io.Reader) error {
+// createRegular creates a regular file. content has its extents.
+func (u *unpacker) createRegular(f file, h *tar.Header, content io.Reader) error {
 	fd, err := unix.Openat(f.dir, f.name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return err
 	}
-	err = unix.Ftruncate(fd, size)
-	for offset := int64(0); offset < size && err == nil; offset += bufferSize {
-		piece := u.buf[:min(size-offset, bufferSize)]
-		if _, err = io.ReadFull(content, piece); err == nil && !isZero(piece) {
-			err = u.writePiece(fd, piece, offset)
-		}
-		if offset > 0 && offset%writebackSize == 0 {
-			_ = unix.SyncFileRange(fd, offset-writebackSize, writebackSize, unix.SYNC_FILE_RANGE_WRITE) // only a hint
+	err = unix.Ftruncate(fd, h.Size)
+	for _, e := range sparsetar.Extents(h) {
+		if err == nil {
+			err = u.writeExtent(fd, e, content)
 		}
 	}
 	return errors.Join(err, unix.Close(fd))
+}
+
+// writeExtent writes a part of a new file. Long runs of zeros become holes, which other programs have filled.
+func (u *unpacker) writeExtent(fd int, e sparsetar.Extent, content io.Reader) error {
+	for done := int64(0); done < e.Length; done += bufferSize {
+		offset := e.Offset + done
+		piece := u.buf[:min(e.Length-done, bufferSize)]
+		if _, err := io.ReadFull(content, piece); err != nil {
+			return err
+		}
+		if !isZero(piece) {
+			if err := u.writePiece(fd, piece, offset); err != nil {
+				return err
+			}
+		}
+		if done > 0 && done%writebackSize == 0 {
+			_ = unix.SyncFileRange(fd, offset-writebackSize, writebackSize, unix.SYNC_FILE_RANGE_WRITE) // only a hint
+		}
+	}
+	return nil
 }
