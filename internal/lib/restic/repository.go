@@ -2,11 +2,15 @@
 package restic
 
 import (
+	"crypto/sha256"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/url"
 	"os/exec"
 	"regexp"
+	"runtime"
+	"slices"
 	"strings"
 )
 
@@ -17,6 +21,8 @@ type Repository struct {
 	Password string
 	// Env has the credentials of the storage, by the names for which IsCredential is true.
 	Env map[string]string `json:",omitempty"`
+	// Files has the content of the files that variables would name, by the names in FileVariables.
+	Files map[string][]byte `json:",omitempty"`
 	// SSHKey is a private key without a passphrase. Without it, ssh uses the keys of the account.
 	SSHKey string `json:",omitempty"`
 	// KnownHosts has the key of an SFTP server. While it is empty, any key is accepted.
@@ -31,6 +37,22 @@ var (
 
 // IsCredential reports whether restic reads an environment variable to reach some kind of storage.
 func IsCredential(name string) bool { return credentialName.MatchString(name) }
+
+// The variables with certificates. restic before 0.16 takes these files only as flags.
+const (
+	CACert     = "RESTIC_CACERT"
+	ClientCert = "RESTIC_TLS_CLIENT_CERT"
+)
+
+// MaxFileBytes limits the Files of a repository together. That is enough for a system's whole list of authorities.
+const MaxFileBytes = 300 << 10
+
+// FileVariables returns restic's variables that name a file.
+func FileVariables() []string {
+	return []string{
+		CACert, ClientCert, "AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "AZURE_CLIENT_CERTIFICATE_PATH", "GOOGLE_APPLICATION_CREDENTIALS",
+	}
+}
 
 // IsInstalled reports whether this machine has restic.
 func IsInstalled() bool {
@@ -57,7 +79,7 @@ func (r Repository) Validate() error {
 			"knows, or an absolute path", r)
 	case r.Password == "":
 		return errors.New("the repository needs a password")
-	case kind == "s3" && (r.Env["AWS_ACCESS_KEY_ID"] == "" || r.Env["AWS_SECRET_ACCESS_KEY"] == ""):
+	case kind == "s3" && !r.hasLoginForS3():
 		return errors.New("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for this command")
 	}
 	for name := range r.Env {
@@ -65,8 +87,32 @@ func (r Repository) Validate() error {
 			return fmt.Errorf("the variable %.80q is no credential of a repository", name)
 		}
 	}
+	if err := r.validateFiles(); err != nil {
+		return err
+	}
 	_, err := r.sshCommand()
 	return err
+}
+
+func (r Repository) hasLoginForS3() bool {
+	return r.Env["AWS_ACCESS_KEY_ID"] != "" && r.Env["AWS_SECRET_ACCESS_KEY"] != "" || len(r.Files["AWS_SHARED_CREDENTIALS_FILE"]) > 0
+}
+
+func (r Repository) validateFiles() error {
+	size := 0
+	for name, content := range r.Files {
+		if !slices.Contains(FileVariables(), name) {
+			return fmt.Errorf("the variable %.80q names no file of a repository", name)
+		}
+		size += len(content)
+	}
+	if size > MaxFileBytes {
+		return fmt.Errorf("the files that the variables of the repository name have more than %d KiB", MaxFileBytes>>10)
+	}
+	if pem, isSet := r.Files[CACert]; isSet && !x509.NewCertPool().AppendCertsFromPEM(pem) {
+		return errors.New("the file in " + CACert + " has no certificate in PEM format")
+	}
+	return nil
 }
 
 // The files of ssh, in its working directory.
@@ -103,5 +149,18 @@ func (r Repository) sshCommand() (string, error) {
 	if r.KnownHosts == "" {
 		checking = "accept-new"
 	}
-	return command + " -oStrictHostKeyChecking=" + checking + " " + destination + " -s sftp", nil
+	return command + r.sharingOptions() + " -oStrictHostKeyChecking=" + checking + " " + destination + " -s sftp", nil
+}
+
+// sharingOptions let all runs of restic use one connection, which ssh closes after 30 seconds without any. A server with
+// `ufw limit ssh` refuses the sixth connection within that time.
+//
+// The socket is in Client.RunDir, and its name changes with the credentials. A run that must learn the server's key needs
+// a connection of its own. The ssh of Windows cannot share connections.
+func (r Repository) sharingOptions() string {
+	if r.KnownHosts == "" || runtime.GOOS == "windows" {
+		return ""
+	}
+	name := sha256.Sum256(fmt.Appendf(nil, "%q", []string{r.Address, r.SSHKey, r.KnownHosts}))
+	return fmt.Sprintf(" -oControlMaster=auto -oControlPersist=30 -oControlPath=../ssh-%x", name[:12])
 }

@@ -17,6 +17,15 @@ func TestValidate_namesTheCause(t *testing.T) {
 	if (Repository{Address: "/r", Password: "p", Env: map[string]string{"LD_PRELOAD": "x"}}).Validate() == nil {
 		t.Error("any variable is passed to restic")
 	}
+	for want, files := range map[string]map[string][]byte{
+		"names no file":  {"../key": nil},
+		"no certificate": {CACert: []byte("a key")},
+		"more than":      {ClientCert: make([]byte, MaxFileBytes+1)},
+	} {
+		if err := (Repository{Address: "/r", Password: "p", Files: files}).Validate(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
 }
 
 func TestString_hasNoPassword(t *testing.T) {
@@ -41,4 +50,17 @@ func FuzzSSHCommand_takesOnlyADestinationAndAPortFromTheAddress(f *testing.F) {
 			t.Errorf("%q gives %s", rest, command)
 		}
 	})
+}
+
+func TestSharingOptions_shareOnlyAConnectionWithTheSameCredentials(t *testing.T) {
+	r := Repository{Address: "sftp:host:r", SSHKey: "old"}
+	if got := r.sharingOptions(); got != "" {
+		t.Errorf("a run that must learn the server's key has %q", got)
+	}
+	r.KnownHosts = "host key"
+	old := r.sharingOptions()
+	r.SSHKey = "new"
+	if old == "" || r.sharingOptions() == old {
+		t.Errorf("got %q and %q", old, r.sharingOptions())
+	}
 }
