@@ -5,7 +5,7 @@
 #   scripts/setup.sh            Docker Engine, its command line and curl, for the demo
 #   scripts/setup.sh journeys   also nftables, PostgreSQL and a registry, for make test
 #   scripts/setup.sh tests      also etcd, ZooKeeper, ufw, systemd's tools, promtool, Chromium (350 MB),
-#                               restic, SQLite, MariaDB, rsync, sshd, aiosmtpd, mkfs, Patroni, HAProxy, Caddy,
+#                               restic, rclone, SQLite, MariaDB, rsync, sshd, aiosmtpd, mkfs, Patroni, HAProxy, Caddy,
 #                               and the headers for what engine.sh builds
 #   scripts/setup.sh clients    Docker Engine and Ansible
 #   scripts/setup.sh conda      only programs of conda-forge, if this machine has micromamba
@@ -42,6 +42,8 @@ fi
 if [ "${1:-}" = tests ]; then
 	command -v ufw >/dev/null || need="$need ufw" # it is off after its installation
 	command -v restic >/dev/null || need="$need restic"
+	command -v rclone >/dev/null || need="$need rclone" # an append-only server for restic
+	command -v openssl >/dev/null || need="$need openssl"
 	command -v sqlite3 >/dev/null || need="$need sqlite3"
 	command -v mariadbd >/dev/null || need="$need mariadb-server-core" # it has no service
 	command -v mariadb >/dev/null || need="$need mariadb-client-core"

@@ -106,6 +106,8 @@ func call[T any](ctx context.Context, c *Client, r request) (T, error) {
 type response struct {
 	io.ReadCloser
 	header http.Header
+	// trailer has its values once the body is read.
+	trailer http.Header
 }
 
 // decode takes the results of send, and returns the JSON of the response.
@@ -140,7 +142,7 @@ func (c *Client) send(ctx context.Context, transport *http.Transport, r request)
 		return response{}, fmt.Errorf("%s does not answer: %w", c, err)
 	}
 	if resp.StatusCode < http.StatusMultipleChoices {
-		return response{resp.Body, resp.Header}, nil
+		return response{resp.Body, resp.Header, resp.Trailer}, nil
 	}
 	defer resp.Body.Close()
 	err = engine.ReadError(resp)

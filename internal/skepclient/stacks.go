@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 
 	"github.com/skep/skep/internal/swarm/model/history"
@@ -71,4 +72,28 @@ func (c *Client) PostSnapshots(ctx context.Context, path string, body any, show 
 			return e, nil
 		}
 	}
+}
+
+// ExportSnapshot gets files of a snapshot as a tar archive. read must read that to its end.
+func (c *Client) ExportSnapshot(ctx context.Context, r snapshot.ExportRequest, read func(snapshot.Summary, io.Reader) error) error {
+	resp, err := c.open(ctx, post(snapshot.ExportPath, nil, r))
+	if err != nil {
+		return err
+	}
+	defer resp.Close()
+	var about snapshot.Summary
+	if err := json.Unmarshal([]byte(resp.header.Get(snapshot.ExportHeader)), &about); err != nil {
+		return fmt.Errorf("read the manager's response: %w", err)
+	}
+	if err := read(about, resp); err != nil {
+		return fmt.Errorf("the archive is incomplete: %w", err)
+	}
+	var result snapshot.Event
+	if err := json.Unmarshal([]byte(resp.trailer.Get(snapshot.ExportTrailer)), &result); err != nil {
+		return errors.New("the archive may be incomplete: the manager has not confirmed its end")
+	}
+	if result.Error != "" {
+		return errors.New("the archive is incomplete: " + result.Error)
+	}
+	return nil
 }

@@ -114,6 +114,7 @@ func testSnapshots(t *testing.T, transports []transport, to *task) {
 		write("after")
 		via.client.Skep(t, "snapshot", "restore", name).Want("(?s).*The stack " + name + " runs.*")
 		to.node.wantFile(t, to.idleVolume, "saved", "before")
+		via.client.Skep(t, "snapshot", "export", name, to.idleVolume, "saved").Want("(?s).*before.*")
 	}
 	admin.Skep(t, "history", name).Want("(?s).* ok +restore " + to.idleVolume + " .snapshot .*returns to deploy 1.*")
 }

@@ -3,6 +3,7 @@
 package snapshots_test
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"strings"
@@ -16,7 +17,7 @@ import (
 )
 
 func TestSnapshots_bringEverythingBack(t *testing.T) {
-	saveAndLoseEverything(t, sftp(t, debianRestic(t)), refusesBadRepositories, returnsDataAndRelease, rehearses,
+	saveAndLoseEverything(t, sftp(t, debianRestic(t)), refusesBadRepositories, sharesOneConnection, returnsDataAndRelease, rehearses,
 		limitsDeployers, needsOnlyResticAndTar, reportsDamageUntilItIsRepaired, survivesKilledRestore, reportsDownHome,
 		survivesKilledUpload)
 }
@@ -108,6 +109,7 @@ func restoresVersion1(s *swarm) {
 	s.Run("mkdir version1 && tar -xzf version1.tar.gz -C version1 && echo version1 >version1.password")
 	s.snapshot("n1", "restore -y --password-file version1.password --from $PWD/version1 notes")
 	s.want(s.Run("$SKEP volume export notes_data | tar -xO"), "a row in the volume")
+	s.want(s.Run("$SKEP snapshot export --password-file version1.password --from $PWD/version1 notes data | tar -xO"), "a row in the volume")
 	s.want(s.Run("$SKEP volume export /srv/notes | tar -xO"), "a row in the directory")
 	s.want(s.Run("docker image inspect -f {{.Config.Env}} notes:1"), "BUILT=here")
 	s.want(s.Run("docker service inspect notes_app"), "notes_token", "notes_settings")
@@ -118,6 +120,13 @@ func refusesBadRepositories(s *swarm) {
 	s.Run("echo wrong-" + password + " >wrong")
 	s.want(s.refused("n3", "setup --password-file wrong $LOGIN $REPO"), "password.* is wrong")
 	s.want(s.refused("n1", "setup $LOGIN $UNREACHABLE"), "(?i)connection refused")
+}
+
+// sharesOneConnection saves three stacks, which takes more than ten runs of restic.
+func sharesOneConnection(s *swarm) {
+	s.In("n3", `nft 'table inet ssh { chain out { type filter hook output priority 0; tcp dport 22 tcp flags syn counter; }; }'`)
+	s.snapshot("n3", "create")
+	s.want(s.In("n3", "nft list table inet ssh"), "packets [01] ")
 }
 
 func returnsDataAndRelease(s *swarm) {
@@ -158,14 +167,18 @@ func limitsDeployers(s *swarm) {
 		s.T.Helper()
 		out, err := deployer.Command(s.T.Context(), "env",
 			strings.Fields("RESTIC_PASSWORD="+password+" "+s.Exe+" snapshot "+args)...).CombinedOutput()
-		s.T.Logf("%s as a deployer:\n%s", args, out)
+		s.T.Logf("%s as a deployer:\n%s", args, bytes.ReplaceAll(out, []byte{0}, nil))
 		s.Must(shellswarm.Check((err == nil) == allowed, fmt.Sprint("unexpected result: ", err)))
 		return string(out)
 	}
 	listed := run(true, "ls")
 	s.want(listed, ids["blog"][0])
 	s.wantNo(listed+run(true, "create")+run(false, "restore -y "+ids["shop"][0]), "shop")
-	for _, args := range []string{"create shop", "restore -y shop", "restore -y --as other blog", "setup --off"} {
+	s.want(run(true, "export blog named row"), "named-saved")
+	for _, args := range []string{
+		"create shop", "restore -y shop", "restore -y --as other blog", "restore -y --as shop blog", "restore -y --as blog shop",
+		"export shop named", "test blog", "setup --off",
+	} {
 		run(false, args)
 	}
 	s.want(run(false, "ls --from "+s.Dir), "admin")

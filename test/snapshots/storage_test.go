@@ -94,3 +94,19 @@ func (s *swarm) awaitPort(port uint16) {
 		return conn.Close()
 	})
 }
+
+// appendOnly returns the server of the manual's recipe, which refuses to delete or replace files. It has its own certificate.
+func appendOnly(t *testing.T, restic string) storage {
+	rclone := labtest.Program(t, "rclone")
+	dir := t.TempDir()
+	serve := func(s *swarm) {
+		s.Run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=vault -addext subjectAltName=IP:" + s.hub +
+			" -keyout vault.key -out vault.crt")
+		s.server = s.Process(lab.Hub, rclone, "serve", "restic", "--append-only", "--addr", s.hub+":8000", "--config", "/dev/null",
+			"--cert", s.Dir+"/vault.crt", "--key", s.Dir+"/vault.key", "--user", "skep", "--pass", s3Secret, "--cache-objects=false", dir)
+		s.awaitPort(8000)
+		s.ScriptEnv = append(s.ScriptEnv, "REPO=rest:https://skep:"+s3Secret+"@"+s.hub+":8000/", "LOGIN=", "RESTIC_REPOSITORY="+dir,
+			"PATH="+s.Dir+"/bin:"+os.Getenv("PATH"), "XDG_CACHE_HOME="+s.Dir+"/cache")
+	}
+	return storage{restic: restic, serve: serve}
+}

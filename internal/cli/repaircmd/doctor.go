@@ -112,7 +112,7 @@ func printDiagnosis(out io.Writer, r doctorreport.Report) error {
 			n.Hostname, cmp.Or(n.Role, "-"), cmp.Or(n.Skep, "-"), cmp.Or(n.Engine, "-"), n.Paths, state)
 	}
 	if len(r.Snapshots) > 0 {
-		fmt.Fprintln(table, "\nSTACK\tLAST SNAPSHOT")
+		fmt.Fprintln(table, "\nSTACK\tLAST SNAPSHOT\tTESTED")
 	}
 	for _, stack := range slices.Sorted(maps.Keys(r.Snapshots)) {
 		age := "none"
@@ -125,7 +125,7 @@ func printDiagnosis(out io.Writer, r doctorreport.Report) error {
 		} else if len(gaps) > 0 {
 			age += ", incomplete"
 		}
-		fmt.Fprintf(table, "%s\t%s\n", stack, age)
+		fmt.Fprintf(table, "%s\t%s\t%s\n", stack, age, describeTest(r.Tests[stack]))
 	}
 	if err := table.Flush(); err != nil {
 		return err
@@ -149,4 +149,15 @@ func printDiagnosis(out io.Writer, r doctorreport.Report) error {
 	}
 	_, err := io.WriteString(out, strings.TrimLeft(text.String(), "\n"))
 	return err
+}
+
+// describeTest says when a snapshot was last tested, and how long its restore took.
+func describeTest(test snapshot.Status) string {
+	switch {
+	case test.Error != "":
+		return "failed"
+	case test.Time.IsZero():
+		return "never"
+	}
+	return fmt.Sprintf("%s ago, took %s", strings.ToLower(units.HumanDuration(time.Since(test.Time))), test.Took)
 }

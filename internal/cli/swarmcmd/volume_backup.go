@@ -16,14 +16,13 @@ import (
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/volumetext"
-	"github.com/skep/skep/internal/lib/durable"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 func newVolumeExportCommand() *cobra.Command {
-	var output, node, stack string
+	var node, stack string
 	cmd := command.WithClient(&cobra.Command{
 		Use:   "export [flags] VOLUME...",
 		Short: "Write a consistent copy of a volume as a tar archive",
@@ -50,14 +49,9 @@ If the export breaks off, the exit status is 1, and an existing --output stays a
 		if err := allVolumes(cmd, names); err != nil {
 			return err
 		}
-		if output == "-" {
-			output = ""
-		}
-		if output == "" && volumetext.IsTerminal(cmd.OutOrStdout()) {
-			return errors.New("the archive would go to the terminal: redirect it, or use --output")
-		}
-		if info, err := os.Lstat(output); err == nil && !info.Mode().IsRegular() {
-			return fmt.Errorf("%s is not a regular file: name one, or redirect the standard output", output)
+		output, err := command.ArchiveOutputOf(cmd)
+		if err != nil {
+			return err
 		}
 		if stack != "" {
 			if names, err = namesToExport(cmd.Context(), manager, stack, cmd.ErrOrStderr()); err != nil {
@@ -66,13 +60,11 @@ If the export breaks off, the exit status is 1, and an existing --output stays a
 		}
 		return exportTar(cmd, manager, names, node, output)
 	})
-	cmd.Flags().StringVarP(&output, "output", "o", "", "write to this `FILE` instead of the standard output")
 	cmd.Flags().StringVar(&node, "node", "", "export the copies on this `NODE` instead of the current ones")
-	return withStack(cmd, &stack)
+	return withStack(command.WithArchiveOutput(cmd), &stack)
 }
 
-// exportTar writes an archive to the standard output, or to path. It reports success only once that file is on disk.
-func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, node, path string) (err error) {
+func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, node string, output command.ArchiveOutput) error {
 	progress := volumetext.NewProgress(cmd.ErrOrStderr())
 	defer progress.ClearBar()
 	var export volumestatus.Export
@@ -92,12 +84,7 @@ func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, n
 		}
 		return nil
 	}
-	if path == "" {
-		err = write(cmd.OutOrStdout())
-	} else {
-		err = durable.Write(path, 0o600, write)
-	}
-	if err != nil {
+	if err := output.Write(write); err != nil {
 		return err
 	}
 	progress.Printf("Exported %s from %s: %s. Writers were frozen for %s.", strings.Join(names, ", "), export.Node,
@@ -124,7 +111,8 @@ The data goes to the volume's home. If that is down, or there is none, skep choo
 VOLUME may be the path of a directory, which must be empty, missing or a known copy there.
 
 With --stack, all data that both the stack and the export have is replaced together, on
-one node. Deploy the stack first. Anonymous volumes are matched by service, slot and target.`,
+one node. Deploy the stack first. The export may be of another stack: data is matched by
+its name in the Compose file, or else by the service and the path that mount it.`,
 		Example: `  skep volume import -i shop_data.tar shop_data
   skep volume import --stack shop -i shop.tar
   restic dump latest shop_data.tar | skep volume import shop_data`,

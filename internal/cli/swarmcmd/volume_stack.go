@@ -135,24 +135,31 @@ func sourcesToImport(
 }
 
 // matchArchive returns the name in an archive for each volume of a stack that the archive has, and warns of the rest on
-// both sides. Only the stack's own names become keys, so an archive cannot choose where it is written.
+// both sides.
 func matchArchive(all []volumestatus.StackVolume, has archive.Contents, out io.Writer) (sources map[string]string) {
-	sources = map[string]string{}
+	sources = volumestatus.Match(all, has.Names, has.Anonymous)
+	isOfOtherStack := slices.ContainsFunc(all, func(v volumestatus.StackVolume) bool {
+		return !slices.Contains([]string{"", v.Name, has.Anonymous[v.Mount]}, sources[v.Name])
+	})
+	matched := slices.Collect(maps.Keys(sources))
+	known := slices.Collect(maps.Values(sources))
 	for _, v := range all {
-		source := cmp.Or(has.Anonymous[v.Mount], v.Name)
-		// The list is sorted, so a directory comes before the paths that it brings along.
-		isInside := localvolume.Outermost(slices.Collect(maps.Keys(sources)), v.Name) != v.Name
+		source := sources[v.Name]
 		switch {
-		case slices.Contains(has.Names, source), isInside && !v.Empty:
-			sources[v.Name] = source
-		case !isInside:
+		case isOfOtherStack && v.Shared != "":
+			fmt.Fprintf(out, "%s stays as it is: %s.\n", v.Name, words.Printable(v.Shared))
+			delete(sources, v.Name)
+		case localvolume.Outermost(matched, v.Name) != v.Name:
+		case source == "":
 			fmt.Fprintf(out, "Warning: the archive lacks %s, which stays as it is.\n", v.Name)
+		case source != v.Name:
+			fmt.Fprintf(out, "%s gets the data of %q.\n", v.Name, source)
 		}
 	}
 	for _, name := range has.Names {
-		if !slices.Contains(slices.Collect(maps.Values(sources)), name) {
+		if !slices.Contains(known, name) {
 			fmt.Fprintf(out, "Warning: %q is left out, because the stack has no such data. If it should, deploy the stack "+
-				"with the same name and paths, let each replica start once, and import again.\n", name)
+				"from the same Compose file, let each replica start once, and import again.\n", name)
 		}
 	}
 	return sources

@@ -88,3 +88,17 @@ func TestMatchArchive_takesOnlyTheDataOfTheStack(t *testing.T) {
 	}
 	wantPhrases(t, &out, "lacks shop_cache", `"/srv" is left out`, `"bank_data" is left out`)
 }
+
+func TestMatchArchive_leavesSharedDataToTheExportOfAnotherStack(t *testing.T) {
+	keys := []string{volumestatus.NameKey("db")}
+	stack := []volumestatus.StackVolume{{Name: "files", Shared: "the service shop_app has it too"}, {Name: "staging_db", Keys: keys}}
+	for source, want := range map[string]map[string]string{
+		"shop_db":    {"staging_db": "shop_db"},
+		"staging_db": {"staging_db": "staging_db", "files": "files"},
+	} {
+		has := archive.Contents{Names: []string{"files", source}, Anonymous: map[string]string{keys[0]: source}}
+		if got := matchArchive(stack, has, t.Output()); !maps.Equal(got, want) {
+			t.Errorf("with %s: got %v", source, got)
+		}
+	}
+}

@@ -53,6 +53,10 @@ func (now health) Collect(out chan<- prometheus.Metric) {
 	for stack, s := range h.Snapshots.Stacks {
 		snapshots.send(float64(max(0, s.Time.Unix())), stack)
 	}
+	tests := newGauges(out, "skep_last_snapshot_test_timestamp_seconds", "Time of the last test that a stack's snapshot has passed, or 0.", "stack")
+	for stack := range h.Snapshots.Stacks {
+		tests.send(float64(max(0, h.Snapshots.Tests[stack].Time.Unix())), stack)
+	}
 	if last := max(h.LastBackup.Unix(), h.Snapshots.Swarm.Time.Unix()); last > 0 {
 		newGauges(out, "skep_last_backup_timestamp_seconds", "Time of the swarm's last backup.").send(float64(last))
 	}

@@ -46,7 +46,7 @@ type serviceCounter struct {
 func countServices(v *store.View, down map[string]bool, now time.Time) []ServiceCounts {
 	counters := make(map[string]*serviceCounter, v.Services.Len())
 	for s := range v.Services.All() {
-		if skeplabel.IsOneOff(s) {
+		if skeplabel.IsOneOff(s) || skeplabel.IsInTest(s) {
 			continue // its user sees how it ends, and needs no alert
 		}
 		c := &serviceCounter{service: s, job: tasks.IsJob(s), global: tasks.IsGlobal(s)}

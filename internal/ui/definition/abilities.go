@@ -97,6 +97,9 @@ var choices = map[string]string{
 	skeplabel.Snapshot + "=true":  "The snapshots of its stack have its data.",
 	skeplabel.Snapshot + "=false": "Snapshots lack its data, unless a service that is saved mounts it too.",
 
+	skeplabel.SnapshotTest + "=true":  "The test of a snapshot starts it.",
+	skeplabel.SnapshotTest + "=false": "The test of a snapshot does not start it.",
+
 	skeplabel.SharedData + "=true":  "All replicas run on the node with their data.",
 	skeplabel.SharedData + "=false": "Replicas on different nodes have different data.",
 

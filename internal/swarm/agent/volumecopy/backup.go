@@ -292,6 +292,12 @@ func (n Node) RemoveLeftCopy(ctx context.Context, volume string, lastChange int6
 	return isGone, nil
 }
 
+// RemoveTest removes the volumes of a test of a snapshot, its paths, and those of their parents that are empty then. It fails
+// while the node has containers of the test.
+func (n Node) RemoveTest(ctx context.Context, test string, paths, parents []string) error {
+	return n.call(ctx, newRequest(http.MethodPost, test, opRemoveTest, url.Values{"path": paths, "parent": parents}), nil)
+}
+
 // PullImage makes the node pull the image of a task that it may get later, if it lacks that image.
 func (n Node) PullImage(ctx context.Context, t *swarmv1.Task) error {
 	body, err := proto.Marshal(t)

@@ -78,6 +78,7 @@ const (
 	// Release 0.4.0 answers these with 501.
 	opOlderStage  = "older-stage"  // ?attempt=&stack=&parts=; opImportStage from the older copies that Part.From names
 	opImportCheck = "import-check" // ?attempt=&parts=&used=; fails if opImportCommit would. With used=1, containers may run
+	opRemoveTest  = "remove-test"  // ?path=&parent=; NAME is the stack of a test of a snapshot
 )
 
 // importMark begins the attempts of imports on a node, which tells them from those of moves.

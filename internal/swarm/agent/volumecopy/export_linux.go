@@ -35,12 +35,13 @@ func (s *Server) sendTar(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	defer o.close()
 	ctx := r.Context()
 	e := &tarExport{outgoing: o, sizes: map[*source]archive.Size{}, inPlace: map[*source]error{}}
+	defer s.exports.leave(e)
+	defer o.close()
 	var export volumestatus.Export
 	err = retryWithoutSnapshot(func() (err error) {
-		if err := e.plan(ctx); err != nil {
+		if err := e.planBesideOthers(ctx); err != nil {
 			return err
 		}
 		export.Frozen, err = o.take(ctx, e.staged, stagePass(ctx))
@@ -49,6 +50,7 @@ func (s *Server) sendTar(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	s.exports.markWritten(e)
 	e.send(w, r, export)
 	return nil
 }
@@ -100,25 +102,33 @@ func (e *tarExport) plan(ctx context.Context) error {
 		}
 		e.sizes[s] = size
 		delete(e.inPlace, s)
-		switch {
-		case s.subvolume != "":
-		case len(writers) == 0:
+		if s.subvolume != "" {
+			continue
+		}
+		if len(writers) == 0 {
 			e.inPlace[s] = errOtherWriter
-		case e.findRoom(s):
+			continue
+		}
+		hasRoom, err := e.claimRoom(s)
+		if err != nil {
+			return err
+		}
+		if hasRoom {
 			e.staged = append(e.staged, s)
-		default:
-			e.inPlace[s] = immovableError(fmt.Sprintf("%s is being written to, and its node has no room for a second copy "+
-				"of its %s; stop its services for the export, or move it to another node", s.name, units.BytesSize(float64(size.Bytes))))
-			if !s.IsSettled(size) {
-				return e.inPlace[s]
-			}
+			continue
+		}
+		e.inPlace[s] = immovableError(fmt.Sprintf("%s is being written to, and its node has no room for a second copy "+
+			"of its %s; stop its services for the export, or move it to another node", s.name, units.BytesSize(float64(size.Bytes))))
+		if !s.IsSettled(size) {
+			return e.inPlace[s]
 		}
 	}
 	return nil
 }
 
-// findRoom gives a source a directory with room for a copy, if possible on its own file system.
-func (e *tarExport) findRoom(s *source) bool {
+// findRoom gives a source a directory with room for a copy, if possible on its own file system. Other exports have yet to
+// write the promised bytes.
+func (e *tarExport) findRoom(s *source, promised int64) bool {
 	hasRoom := func(data *stagedData, err error) bool {
 		if err != nil || s.workIn(data.dir) != nil {
 			return false
@@ -129,7 +139,7 @@ func (e *tarExport) findRoom(s *source) bool {
 				free -= e.sizes[other].Bytes
 			}
 		}
-		return free-s.Reserve > e.sizes[s].Bytes
+		return free-promised-s.Reserve > e.sizes[s].Bytes
 	}
 	return hasRoom(e.stageNear(s.Root)) || hasRoom(e.stageIn(e.workArea(e.storage)))
 }

@@ -44,10 +44,11 @@ func (n Node) upload(ctx context.Context, r *http.Request, files Files, patience
 	defer cancel(nil)
 	watchdog := time.AfterFunc(patience, func() { cancel(fmt.Errorf("no data has moved for %s", patience)) })
 	defer watchdog.Stop()
-	r.Body = io.NopCloser(io.TeeReader(files.Archive, writerFunc(func(p []byte) (int, error) {
+	body := io.TeeReader(files.Archive, writerFunc(func(p []byte) (int, error) {
 		watchdog.Reset(patience)
 		return len(p), nil
-	})))
+	}))
+	r.Body = io.NopCloser(inLargePieces{body})
 	conn, err := n.connect(ctx)
 	if err != nil {
 		return explainUnsupported(err)
@@ -85,3 +86,11 @@ func explainUnsupported(err error) error {
 type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// inLargePieces is a body that is sent with fewer system calls than package http would make.
+type inLargePieces struct{ io.Reader }
+
+// WriteTo implements io.WriterTo.
+func (b inLargePieces) WriteTo(w io.Writer) (int64, error) {
+	return io.CopyBuffer(writerFunc(w.Write), b.Reader, make([]byte, relayBuffer))
+}

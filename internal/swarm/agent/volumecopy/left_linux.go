@@ -2,9 +2,7 @@ package volumecopy
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
-	"net/url"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -52,15 +50,13 @@ func (s *Server) removeLeft(ctx context.Context, name string, lastChange int64) 
 
 // containersWith returns the IDs of the exited containers of tasks that refer to a volume, and whether any others do.
 func (e localEngine) containersWith(ctx context.Context, volume string) (ended []string, hasOthers bool, _ error) {
-	filters, _ := json.Marshal(map[string][]string{"volume": {volume}}) // it cannot fail
 	var listed []struct {
 		ID     string
 		State  container.ContainerState
 		Labels map[string]string
 	}
-	query := url.Values{"all": {"1"}, "filters": {string(filters)}}
-	if err := e.call(ctx, http.MethodGet, "/containers/json", query, nil, &listed); err != nil {
-		return nil, false, engineError(err)
+	if err := e.list(ctx, "/containers/json", "volume", volume, &listed); err != nil {
+		return nil, false, err
 	}
 	for _, c := range listed {
 		if _, isTask := c.Labels[taskfilter.Label]; !isTask || c.State != container.StateExited && c.State != container.StateCreated {

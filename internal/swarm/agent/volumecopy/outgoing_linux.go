@@ -23,6 +23,9 @@ import (
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
+// outgoingKey begins the keys of all staging directories that an outgoing copy drops at its end.
+const outgoingKey = "outgoing/"
+
 // outgoing is a copy of some volumes that this node sends: a round, an export, or a pass of a move.
 type outgoing struct {
 	*Server
@@ -135,7 +138,7 @@ func (o *outgoing) checkTokens(ctx context.Context) error {
 
 // stageIn makes a staging directory in an area.
 func (o *outgoing) stageIn(area string) (*stagedData, error) {
-	o.key = cmp.Or(o.key, "outgoing/"+randomid.New())
+	o.key = cmp.Or(o.key, outgoingKey+randomid.New())
 	return o.staging.create(area, o.key+randomid.New(), "")
 }
 

@@ -53,6 +53,7 @@ type Server struct {
 	probeDirs sync.Map
 	// movingEntries is held while the entries of a mount point are replaced.
 	movingEntries sync.Mutex
+	exports       exportRoom
 }
 
 // NewServer returns a Server.
@@ -178,6 +179,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		return dockerapi.WriteJSON(w, http.StatusOK, isGone)
+	case "POST " + opRemoveTest:
+		return s.removeTest(r.Context(), name, r.URL.Query()["path"], r.URL.Query()["parent"])
 	case "POST " + opImage:
 		return callWithBody(r, s.pull)
 	case "POST " + opRepository:

@@ -25,6 +25,8 @@ const stagedLifetime = 48 * time.Hour
 type staging struct {
 	garbage wake.Signal
 	memory  string // Config.RunDir
+	// sweeping is held during a sweep.
+	sweeping sync.Mutex
 
 	mu      sync.Mutex
 	running map[string]*operation  // by volume; guarded by mu, as is staged
@@ -182,7 +184,8 @@ func (s *staging) expire() bool {
 	defer s.mu.Unlock()
 	before := len(s.staged)
 	maps.DeleteFunc(s.staged, func(volume string, data *stagedData) bool {
-		return lacksRoom[data] || (s.running[volume] == nil && time.Now().After(data.expires))
+		isInUse := s.running[volume] != nil || strings.HasPrefix(volume, outgoingKey) // an export may take days
+		return lacksRoom[data] || (!isInUse && time.Now().After(data.expires))
 	})
 	return len(s.staged) < before
 }
@@ -199,8 +202,10 @@ func (s *staging) needs(dir string) bool {
 	return false
 }
 
-// sweep removes the garbage.
+// sweep removes the garbage. When it returns, that room is free.
 func (s *staging) sweep(in *storage) error {
+	s.sweeping.Lock() // another sweep may have unlinked a file whose blocks are still being freed
+	defer s.sweeping.Unlock()
 	if err := s.readLedgers(in); err != nil {
 		return err
 	}

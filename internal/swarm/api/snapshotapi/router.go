@@ -5,8 +5,10 @@ package snapshotapi
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
@@ -27,6 +29,8 @@ func (s Router) Routes() []dockerapi.Route {
 		{Method: http.MethodPost, Path: snapshot.CreatePath, Handler: streamed(s.Snapshots.Create)},
 		{Method: http.MethodPost, Path: snapshot.RestorePath, Handler: streamed(s.Snapshots.Restore)},
 		{Method: http.MethodPost, Path: snapshot.CheckPath, Handler: streamed(s.Snapshots.Check)},
+		{Method: http.MethodPost, Path: snapshot.TestPath, Handler: streamed(s.Snapshots.Test)},
+		{Method: http.MethodPost, Path: snapshot.ExportPath, Handler: s.export},
 	}
 }
 
@@ -38,16 +42,71 @@ func (s Router) overview(w http.ResponseWriter, r *http.Request, _ map[string]st
 	return dockerapi.WriteJSON(w, http.StatusOK, overview)
 }
 
+// export answers with an archive. An error before its first byte gets its own status.
+func (s Router) export(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
+	request, err := readRequest[snapshot.ExportRequest](r)
+	if err != nil {
+		return err
+	}
+	out := &archiveWriter{to: w}
+	err = s.Snapshots.Export(r.Context(), request, func(about snapshot.Summary) io.Writer {
+		out.about = about
+		return out
+	})
+	if !out.hasBegun {
+		return err
+	}
+	result := snapshot.Event{Done: true}
+	if err != nil {
+		result.Error = err.Error()
+	}
+	text, _ := json.Marshal(result) // it cannot fail
+	w.Header().Set(snapshot.ExportTrailer, string(text))
+	dockerapi.MarkComplete(r.Context())
+	return nil
+}
+
+// archiveWriter sends the header of the response with the first bytes.
+type archiveWriter struct {
+	to       http.ResponseWriter
+	about    snapshot.Summary
+	hasBegun bool
+}
+
+func (w *archiveWriter) Write(p []byte) (int, error) {
+	if !w.hasBegun {
+		w.hasBegun = true
+		about, _ := json.Marshal(w.about) // it cannot fail
+		w.to.Header().Set(snapshot.ExportHeader, string(about))
+		w.to.Header().Set("Trailer", snapshot.ExportTrailer)
+		w.to.Header().Set("Content-Type", "application/x-tar")
+	}
+	conn := http.NewResponseController(w.to)
+	_ = conn.SetWriteDeadline(time.Now().Add(readerPatience)) // without support for that, only the client ends the export
+	defer func() { _ = conn.SetWriteDeadline(time.Time{}) }()
+	return w.to.Write(p)
+}
+
+// readerPatience is how long the client of an export may read nothing. It takes up a process of restic meanwhile.
+const readerPatience = 30 * time.Minute
+
+func readRequest[R any](r *http.Request) (request R, _ error) {
+	body, err := dockerapi.ReadJSON(r)
+	if err != nil {
+		return request, err
+	}
+	if err := json.Unmarshal(body, &request); err != nil {
+		return request, dockerapi.Invalid("the body is not the JSON object of this route")
+	}
+	return request, nil
+}
+
 // streamed returns a handler that answers with the events of do. An error before the first event gets its own status.
 func streamed[R any](do func(context.Context, R, snapshots.Progress) (snapshot.Event, error)) dockerapi.Handler {
 	return func(w http.ResponseWriter, r *http.Request, _ map[string]string) error {
-		body, err := dockerapi.ReadJSON(r)
+		request, err := readRequest[R](r)
 		if err != nil {
 			return err
-		}
-		var request R
-		if err := json.Unmarshal(body, &request); err != nil {
-			return dockerapi.Invalid("the body is not the JSON object of this route")
 		}
 		w.Header().Set("Content-Type", "application/json")
 		var mu sync.Mutex // restic's warnings come from another goroutine

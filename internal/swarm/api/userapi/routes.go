@@ -64,7 +64,7 @@ func (a *API) allowedRoutes() []route {
 	allow(deployer, a.pass, put, queue+"/{id}")
 	allow(deployer, a.pass, remove, queue+"/{id}")
 	allow(viewer, a.pass, get, snapshot.Path)
-	allow(deployer, a.pass, post, snapshot.ListPath, snapshot.CreatePath, snapshot.RestorePath)
+	allow(deployer, a.pass, post, snapshot.ListPath, snapshot.CreatePath, snapshot.RestorePath, snapshot.ExportPath)
 	allow(deployer, a.runOneOff, post, "/services/{name}"+oneoff.RunSuffix, "/services/{name}"+oneoff.StartSuffix)
 
 	allow(reader, a.info, get, "/info")

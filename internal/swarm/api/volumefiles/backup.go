@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"path"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/swarm/api/swarmapi"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -36,10 +38,10 @@ func (s Router) export(w http.ResponseWriter, r *http.Request, vars map[string]s
 	if err != nil {
 		return err
 	}
-	anonymous := map[string]string{}
+	keys := stackdata.NamesByKeys(stackdata.KeysOf(records.ServicesOf(view, first.Stack)), slices.Sorted(maps.Keys(tokens)))
 	for name := range tokens {
 		if mount := anonymousMount(view, records.GetOrNew(view, name)); mount != "" {
-			anonymous[mount] = name
+			keys[mount] = name
 		}
 	}
 	hasBegun := false
@@ -53,7 +55,7 @@ func (s Router) export(w http.ResponseWriter, r *http.Request, vars map[string]s
 		return w
 	}
 	err = s.Engines.OnNode(r.Context(), first.Node.ID, func(ctx context.Context, n volumecopy.Node) error {
-		return n.Export(ctx, tokens, anonymous, begin)
+		return n.Export(ctx, tokens, keys, begin)
 	})
 	if err != nil && hasBegun {
 		panic(http.ErrAbortHandler) // so that no client takes the archive for complete

@@ -57,9 +57,11 @@ func stackVolumes(view *store.View, stack string, target *swarmv1.Node, withUnus
 		}
 	}
 	slices.Sort(names)
+	keys := stackdata.KeysOf(records.ServicesOf(view, stack))
 	for _, name := range slices.Compact(names) {
 		r := records.GetOrNew(view, name)
-		v := volumestatus.StackVolume{Name: name, Mount: anonymousMount(view, r)}
+		v := volumestatus.StackVolume{Name: name, Mount: anonymousMount(view, r), Keys: keys[name]}
+		v.Shared = stackdata.WhyShared(view, users, stack, name)
 		v.Empty = !r.Created && !r.Unverified && r.State != localvolume.Ambiguous
 		if r.Node.ID != "" {
 			v.Home = records.DescribeNode(view, r.Node)

@@ -59,7 +59,7 @@ func (s *Scheduler) Forecast(view *store.View, now time.Time) []*forecast.Stack 
 	answerOf := map[*swarmv1.Service]*forecast.Stack{}
 	byTitle := map[string]*forecast.Stack{}
 	for service := range view.Services.All() {
-		if skeplabel.IsOneOff(service) || service.GetSpec().GetTask().GetContainer() == nil {
+		if skeplabel.IsOneOff(service) || skeplabel.IsInTest(service) || service.GetSpec().GetTask().GetContainer() == nil {
 			continue
 		}
 		answer := datagroup.StackFor(service)

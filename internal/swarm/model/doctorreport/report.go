@@ -18,6 +18,8 @@ type Report struct {
 	Nodes []NodeSummary
 	// Snapshots has the last snapshot of each stack, once snapshots are set up.
 	Snapshots map[string]snapshot.Status `json:",omitempty"`
+	// Tests has the tests of those snapshots, for the stacks that have had one or will get one.
+	Tests map[string]snapshot.Status `json:",omitempty"`
 	// IsLeader and HasNoLeader describe the manager that has made the report. Only Doctor.Watch sets them.
 	IsLeader, HasNoLeader bool `json:"-"`
 	// Included has the keys of the faults that are only told as a part of another, such as that of a dead node.

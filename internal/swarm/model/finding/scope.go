@@ -34,6 +34,7 @@ const (
 	InRound    ScopeKind = "round"      // the last round of that standby
 	InFailover ScopeKind = "failover"   // the data of Owner would fail over
 	InSnapshot ScopeKind = "snapshot"   // the last snapshot of Owner is complete and in time
+	InTest     ScopeKind = "test"       // the last test of a snapshot of Owner
 	InSchedule ScopeKind = "schedule"   // all scheduled snapshots succeed in time
 	InUpkeep   ScopeKind = "upkeep"     // the repository of the snapshots has passed its check
 	InDiskList ScopeKind = "disk-list"  // Node has listed all of its disks

@@ -43,6 +43,7 @@ const (
 	Failover     = "skep.failover"
 	Snapshot     = "skep.snapshot"
 	SnapshotSkip = "skep.snapshot-skip"
+	SnapshotTest = "skep.snapshot-test"
 	SharedData   = "skep.shared-data"
 	Data         = "skep.data"
 	Compose      = "skep.compose"
@@ -137,6 +138,10 @@ var table = []Label{
 	{SnapshotSkip, OnService, "paths in the container, such as `/cache,/media`",
 		"snapshots [leave out what is mounted there](../operating/snapshots.md#what-is-saved)",
 		checkBy(parseSnapshotSkip, nil)},
+	{SnapshotTest, OnService, "`true`, `false`",
+		"whether [a test of a snapshot](../operating/snapshots.md#test-them) starts the service. By default, it starts those that write to " +
+			"saved data, and those that they wait for",
+		checkBy(oneOf("true", "false"), nil)},
 	{SharedData, OnService, "`true`, `false`",
 		"all replicas run at [the home of their data](../applications/volumes.md#the-five-rules), not only the first. " +
 			"With `start-first`, [an old and a new task write to it together](../applications/updates.md#services-with-data)",

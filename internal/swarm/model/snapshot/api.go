@@ -16,6 +16,11 @@ const (
 	CreatePath  = Path + "/create"
 	RestorePath = Path + "/restore"
 	CheckPath   = Path + "/check"
+	TestPath    = Path + "/test"
+	// ExportPath answers with a tar archive. ExportHeader has the Summary of its snapshot, and ExportTrailer the last Event.
+	ExportPath    = Path + "/export"
+	ExportHeader  = "Skep-Snapshot"
+	ExportTrailer = "Skep-Result"
 )
 
 // SetupRequest changes the settings. What it leaves out stays as it is, or gets its default.
@@ -23,6 +28,10 @@ type SetupRequest struct {
 	Repository *restic.Repository `json:",omitempty"`
 	// Schedule and Keep are those of Settings.
 	Schedule, Keep string
+	// Test is that of Settings, or TestOff.
+	Test string `json:",omitempty"`
+	// LimitUpload is that of Settings.
+	LimitUpload *int64 `json:",omitempty"`
 	// Off makes the swarm forget the repository, which stays as it is.
 	Off bool `json:",omitempty"`
 }
@@ -44,6 +53,23 @@ type CreateRequest struct {
 	Stacks []string `json:",omitempty"`
 }
 
+// TestRequest tests the newest snapshots of some stacks, or of all. Only admins may send it.
+type TestRequest struct {
+	Stacks []string `json:",omitempty"`
+}
+
+// ExportRequest asks for files of a snapshot.
+type ExportRequest struct {
+	// Snapshot, From and Swarm are as in a RestoreRequest.
+	Snapshot string
+	From     *restic.Repository `json:",omitempty"`
+	Swarm    string             `json:",omitempty"`
+	// Volume is a volume or a path. A volume may lack the name of its stack.
+	Volume string
+	// Paths are relative to Volume. Without any, the archive has all of it.
+	Paths []string `json:",omitempty"`
+}
+
 // RestoreRequest returns some stacks to snapshots. It ends when their services may start.
 type RestoreRequest struct {
 	// Snapshots has IDs, or names of stacks, which stand for their newest snapshots in Swarm.
@@ -54,7 +80,8 @@ type RestoreRequest struct {
 	// Swarm is the ID of the swarm that has saved the snapshots, or the beginning of that ID. Empty means this swarm, or
 	// else the only swarm that has saved them.
 	Swarm string `json:",omitempty"`
-	// As is the name of the stack for a rehearsal, and Node the node for all data. Both may be empty.
+	// As is the name of the stack for a rehearsal, or of a deployed stack that gets only the data. Node is the node for all
+	// data. Both may be empty.
 	As, Node string
 	// DryRun only returns the plan.
 	DryRun bool `json:",omitempty"`
@@ -78,6 +105,8 @@ type Event struct {
 	Swarm string `json:",omitempty"`
 	// Plan has the steps of a restore, as lines for people.
 	Plan []string `json:",omitempty"`
+	// IsDataOnly is set if the stack As of a restore keeps its services.
+	IsDataOnly bool `json:",omitempty"`
 	// Failed has the stacks of a restore that have failed, or would be refused, if the others have not.
 	Failed []string `json:",omitempty"`
 }
@@ -101,8 +130,12 @@ type Summary struct {
 type Overview struct {
 	// Schedule is empty until snapshots are set up. Only admins get Repository, which has no password.
 	Repository, Schedule, Keep string
-	// Stacks has the stacks that have not opted out, by name.
+	// Test and LimitUpload are those of Settings.
+	Test        string `json:",omitempty"`
+	LimitUpload int64  `json:",omitempty"`
+	// Stacks has the stacks that have not opted out, by name. Tests has the tests of their snapshots.
 	Stacks map[string]Status
+	Tests  map[string]Status `json:",omitempty"`
 	// Swarm is about the swarm's own state, and Upkeep about the retention and restic check.
 	Swarm, Upkeep Status
 	// Damage is what restic has said about damaged data. It stays until all data has been read without an error.
@@ -114,6 +147,8 @@ type Status struct {
 	// Time is that of the last success, or zero. For a stack, it is the Time of the snapshot ID.
 	Time time.Time `json:",omitzero"`
 	ID   string    `json:",omitempty"`
+	// Took is how long that success has taken. Only tests have it.
+	Took time.Duration `json:",omitempty"`
 	// Volumes has the volumes and paths in that snapshot.
 	Volumes []string `json:",omitempty"`
 	// Gaps has the data and the images that the stack needs and that snapshot lacks.
@@ -123,6 +158,8 @@ type Status struct {
 	Error string    `json:",omitempty"`
 	// FailingSince is the end of the first of the attempts that have failed in a row. Release 0.4.0 did not record it.
 	FailingSince time.Time `json:",omitzero"`
+	// Working is the last sign of life of an attempt without a result; see HeartbeatInterval.
+	Working time.Time `json:",omitzero"`
 	// Due is the time of the next attempt. It is not stored.
 	Due time.Time `json:",omitzero"`
 }

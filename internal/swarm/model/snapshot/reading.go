@@ -47,6 +47,7 @@ func (r Reading) Passed() Reading {
 // Damaged returns the reading after the next sample has shown damage.
 func (r Reading) Damaged(text string) Reading {
 	r.Damage = text
+	r.Samples = max(r.Samples, 1) // a test may find damage before the first check
 	r.Unread = r.Samples
 	return r
 }

@@ -29,6 +29,21 @@ const (
 	KeepAll         = "all"
 )
 
+// TestOff ends the schedule of tests in a SetupRequest.
+const TestOff = "off"
+
+// MinLimitUpload is the lowest limit, in bytes per second. With less, restic would take in no data for so long that a node
+// gives its export up.
+const MinLimitUpload = 256 << 10
+
+const (
+	// HeartbeatInterval is the time between two signs of life of work in progress. No work has a limit on its duration.
+	HeartbeatInterval = 20 * time.Second
+	// HeartbeatTimeout is the time after the last one at which the work counts as interrupted. Until then, it is neither
+	// due nor late, on any manager.
+	HeartbeatTimeout = 3 * HeartbeatInterval
+)
+
 const (
 	// RetryPause is the longest time from a failure to the next attempt, and firstRetryPause the shortest.
 	RetryPause      = 30 * time.Minute
@@ -46,6 +61,11 @@ type Settings struct {
 	Schedule, Keep string
 	// Since is the time of the last setup.
 	Since time.Time
+	// Test is the schedule of tests, or empty. TestSince is the time of its last change.
+	Test      string    `json:",omitempty"`
+	TestSince time.Time `json:",omitzero"`
+	// LimitUpload is the most bytes that a manager sends to the repository in a second, or zero.
+	LimitUpload int64 `json:",omitempty"`
 }
 
 // SettingsOf returns the settings in the secret SettingsName, or nil without that secret.
@@ -75,6 +95,7 @@ func KeepFlags(keep string) (flags []string, _ error) {
 type Record struct {
 	RepositoryID  string
 	Stacks        map[string]Status
+	Tests         map[string]Status `json:",omitempty"`
 	Swarm, Upkeep Status
 	Reading       Reading `json:",omitzero"`
 }
@@ -82,7 +103,10 @@ type Record struct {
 // RecordOf returns the record in the resource RecordName. One that is about another repository counts as empty.
 func (s *Settings) RecordOf(stored *swarmv1.Resource) (r Record) {
 	if json.Unmarshal(stored.GetPayload().GetValue(), &r) != nil || r.RepositoryID != s.RepositoryID || r.Stacks == nil {
-		return Record{RepositoryID: s.RepositoryID, Stacks: map[string]Status{}}
+		r = Record{RepositoryID: s.RepositoryID, Stacks: map[string]Status{}}
+	}
+	if r.Tests == nil {
+		r.Tests = map[string]Status{}
 	}
 	return r
 }
@@ -111,14 +135,56 @@ func OverviewOf(settings *swarmv1.Secret, stored *swarmv1.Resource, services ite
 		return Overview{}
 	}
 	r := s.RecordOf(stored)
-	o := Overview{Repository: s.Repository.String(), Schedule: s.Schedule, Keep: s.Keep, Stacks: map[string]Status{}}
+	o := Overview{
+		Repository: s.Repository.String(), Schedule: s.Schedule, Keep: s.Keep, Test: s.Test, LimitUpload: s.LimitUpload,
+		Stacks: map[string]Status{}, Tests: map[string]Status{},
+	}
 	o.Swarm = s.withDue(r.Swarm, s.Since)
 	o.Upkeep = s.upkeepOf(r)
 	o.Damage = r.Reading.Damage
 	for stack, created := range Stacks(services) {
 		o.Stacks[stack] = s.withDue(r.Stacks[stack], created)
+		if test := s.testOf(r, stack); !test.Due.IsZero() || !test.Tried.IsZero() {
+			o.Tests[stack] = test
+		}
+		// The upkeep locks the repository, so it waits for all other work.
+		o.Upkeep = o.Upkeep.postponedBy(r.Stacks[stack]).postponedBy(r.Tests[stack])
 	}
 	return o
+}
+
+// testOf returns the status of the test of a stack, with the time of its next attempt if tests have a schedule.
+//
+// A test moves all data, so it is not retried soon after a failure. The same snapshot would mostly fail again.
+func (s *Settings) testOf(r Record, stack string) Status {
+	test := r.Tests[stack]
+	saved := r.Stacks[stack]
+	if s.Test == "" && test.Tried.Before(s.TestSince) { // turning tests off ends their faults
+		test.Error = ""
+	}
+	schedule, err := skeplabel.ParseSchedule(s.Test)
+	if err != nil || saved.ID == "" {
+		return test
+	}
+	after := slices.MaxFunc([]time.Time{s.TestSince, test.Tried}, time.Time.Compare)
+	test.Due = schedule.Next(after, after)
+	hasNewSnapshot := saved.Error == "" && saved.Tried.After(test.Tried)
+	if test.Tried.IsZero() || test.Error != "" && hasNewSnapshot {
+		first := slices.MaxFunc([]time.Time{s.TestSince, saved.Tried}, time.Time.Compare)
+		test.Due = slices.MinFunc([]time.Time{test.Due, first}, time.Time.Compare)
+	}
+	for _, other := range r.Tests { // one test runs at a time
+		test = test.postponedBy(other)
+	}
+	return test
+}
+
+// postponedBy returns a status that is not due while some work is in progress.
+func (s Status) postponedBy(work Status) Status {
+	if end := work.Working.Add(HeartbeatTimeout); !s.Due.IsZero() && end.After(s.Due) {
+		s.Due = end
+	}
+	return s
 }
 
 // upkeepOf returns the status of the upkeep, with the time of its next attempt.
@@ -129,7 +195,7 @@ func (s *Settings) upkeepOf(r Record) Status {
 	}
 	// Damage lasts until a user repairs it, so quick retries would only cost traffic.
 	status.Due = s.withDue(Status{}, status.Tried.Add(upkeepPause)).Due
-	return status
+	return status.postponedBy(status)
 }
 
 // withDue sets the time of the next attempt, which is after earliest unless the last one has failed.
@@ -143,5 +209,5 @@ func (s *Settings) withDue(status Status, earliest time.Time) Status {
 	if retry := status.Tried.Add(pause); status.Error != "" && retry.Before(status.Due) {
 		status.Due = retry
 	}
-	return status
+	return status.postponedBy(status)
 }

@@ -11,6 +11,10 @@ type StackVolume struct {
 	// Mount identifies an anonymous volume as SERVICE.SLOT:TARGET. Unlike Name, it is the same after the stack was
 	// created again.
 	Mount string `json:",omitempty"`
+	// Keys identify the data in other stacks of the same Compose file; see Match.
+	Keys []string `json:",omitempty"`
+	// Shared says why the data of another stack must not replace it. It may be empty.
+	Shared string `json:",omitempty"`
 	// Home is zero if there is none.
 	Home Node `json:",omitzero"`
 	// Empty is set if no task has created the data yet. Lost is like [Volume.IsLost].

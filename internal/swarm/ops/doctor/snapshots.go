@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -41,6 +42,7 @@ func unsavedOwners(v *store.View, isSetUp bool) []string {
 func (d *diagnosis) checkSnapshots() {
 	o := d.Swarm.Snapshots
 	d.report.Snapshots = o.Stacks
+	d.report.Tests = o.Tests
 	var lacking []string
 	for _, m := range d.Nodes {
 		if m.Manager && m.Facts != nil && m.Facts.LacksRestic {
@@ -53,6 +55,7 @@ func (d *diagnosis) checkSnapshots() {
 	}
 	d.checkSchedule(o)
 	d.checkGaps(o)
+	d.checkTests(o)
 	for _, name := range lacking {
 		d.fault(finding.Snapshot, name, "restic is missing on "+name+".", "Install it there: any manager may have to save snapshots.")
 	}
@@ -91,6 +94,59 @@ func (d *diagnosis) checkGaps(o snapshot.Overview) {
 				g.Remedy+" Then run skep snapshot create "+stack+".")
 		}
 	}
+}
+
+// checkTests adds a fault for each stack whose last test has failed, or whose next one is overdue.
+func (d *diagnosis) checkTests(o snapshot.Overview) {
+	for _, stack := range slices.Sorted(maps.Keys(o.Tests)) {
+		owner := finding.OfStack(stack)
+		scope := ownerScope(finding.InTest, owner)
+		if test := o.Tests[stack]; test.Error != "" {
+			d.snapshotFault(scope, "test of "+owner, withError("The snapshot of "+owner+" has failed its test", test.Error),
+				"Run skep snapshot test "+stack+", which shows the log of a service that fails. If a service cannot work in isolation, add "+
+					skeplabel.SnapshotTest+"=false to its deploy.labels.")
+		} else if d.isLate(test) {
+			d.snapshotFault(scope, "test of "+owner, "The test of the snapshot of "+owner+" is hours late.",
+				"Check that the leader runs this release of skep, and run skep snapshot test "+stack+".")
+		}
+	}
+}
+
+// testLeftovers returns a fault for each test of a snapshot that the leader has long failed to remove.
+func testLeftovers(v *store.View, now time.Time) (faults []finding.Finding) {
+	for stored := range v.Resources.ByKind(snapshot.TestKind) {
+		if test := snapshot.TestOf(stored); test.Error != "" && now.Sub(test.Alive) > startTime {
+			faults = append(faults, finding.Finding{
+				Check: finding.Snapshot, Subject: test.Name, Remedy: "skep keeps trying. If a node is gone for good, remove it from the swarm.",
+				Cause: withError("The data of the snapshot test "+test.Name+" cannot be removed", test.Error),
+			})
+		}
+	}
+	return faults
+}
+
+// withoutTests returns a view that lacks the services and the data of the tests of snapshots. A test reports its own result.
+func withoutTests(s *store.Store, v *store.View) *store.View {
+	if len(slices.Collect(v.Resources.ByKind(snapshot.TestKind))) == 0 {
+		return v
+	}
+	draft, err := s.Draft(v, func(tx *store.Tx) (err error) {
+		for service := range v.Services.All() {
+			if skeplabel.IsInTest(service) {
+				err = errors.Join(err, tx.Delete(service))
+			}
+		}
+		for r := range records.All(v) {
+			if skeplabel.TestOf(r.Name) != "" {
+				err = errors.Join(err, records.Delete(tx, r.Name))
+			}
+		}
+		return err
+	})
+	if err != nil { // the report then has more than is needed
+		return v
+	}
+	return draft
 }
 
 // checkSchedule adds the faults of work that has failed or is overdue. The swarm's state needs no node, so its failure
@@ -148,6 +204,11 @@ func (d *diagnosis) coverSnapshots() {
 	hasSucceeded := func(s snapshot.Status) bool { return !s.Time.IsZero() && s.Error == "" && !d.isLate(s) }
 	for owner := range c.Owners {
 		c.Set(ownerScope(finding.InSnapshot, owner), finding.Removed)
+		c.Set(ownerScope(finding.InTest, owner), finding.Removed)
+	}
+	for stack, test := range o.Tests {
+		isForgiven := test.Error == "" && !test.FailingSince.IsZero() // tests were turned off after a failure
+		c.Set(ownerScope(finding.InTest, finding.OfStack(stack)), verdictOfWish(!isForgiven, hasSucceeded(test)))
 	}
 	hasAllSucceeded := hasSucceeded(o.Swarm)
 	for stack, s := range o.Stacks {
@@ -179,7 +240,7 @@ func restoreRemedy(v *store.View, labels map[string]string) string {
 // stuckHandovers returns a fault for each import or restore that cannot finish.
 func stuckHandovers(v *store.View) (faults []finding.Finding) {
 	for _, h := range records.Handovers(v) {
-		if h.Error == "" || !h.Ended.IsZero() {
+		if h.Error == "" || !h.Ended.IsZero() || slices.ContainsFunc(h.Stacks, skeplabel.IsTestStack) {
 			continue
 		}
 		faults = append(faults, finding.Finding{

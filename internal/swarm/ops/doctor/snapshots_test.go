@@ -2,6 +2,7 @@ package doctor_test
 
 import (
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,24 @@ func (s *swarm) addWriter(name string, labels map[string]string) {
 	record := &localvolume.Record{Name: name, State: localvolume.GivenUp} // so that there is no advice about a standby
 	if err := s.store.Update(s.t.Context(), func(tx *store.Tx) error { return records.Put(tx, record) }); err != nil {
 		s.t.Fatal(err)
+	}
+}
+
+// addTest adds the test of a snapshot, with a service whose data is gone.
+func (s *swarm) addTest(test snapshot.Test) {
+	name := test.Name + "_db"
+	s.addWriter(name, map[string]string{swarmv1.LabelStack: test.Name, skeplabel.Snapshot: "false"})
+	s.write(func(tx *store.Tx) error {
+		r := &localvolume.Record{Name: name, Owner: name, Stack: test.Name}
+		r.Place(localvolume.Node{ID: "gone", Hostname: "gone"}, true)
+		return errors.Join(records.Put(tx, r), records.PutJSON(tx, snapshot.TestKind, test.Name, test))
+	})
+}
+
+func TestStuckRemedy_neverRestoresProductionForATest(t *testing.T) {
+	h := &localvolume.Handover{Kind: localvolume.RestoreMove, Stacks: []string{"skep-test-0a1b2c"}, Command: skeplabel.HeldByRestore + "1"}
+	if remedy := records.StuckRemedy(h); strings.Contains(remedy, "snapshot restore") {
+		t.Errorf("got %q", remedy)
 	}
 }
 
@@ -93,6 +112,15 @@ func TestExamine_checksSnapshots(t *testing.T) {
 		}, 0), faults: []string{"snapshot: is damaged: bad pack"}},
 		{name: "damage after a good sample", cause: saved(func(_ *swarm, r *snapshot.Record) { r.Reading.Damage = "bad pack" }, 0),
 			faults: []string{"snapshot: is damaged: bad pack"}},
+		{name: "failed test", cause: saved(func(_ *swarm, r *snapshot.Record) {
+			r.Tests = statuses{"a": {Time: time.Now(), Tried: time.Now()}, "b": {Tried: time.Now(), Error: "db fails"}}
+		}, 0), faults: []string{"snapshot: stack b has failed its test: db fails"}},
+		{name: "test in progress", cause: saved(func(s *swarm, _ *snapshot.Record) {
+			s.addTest(snapshot.Test{Name: "skep-test-0a1b2c", Alive: time.Now()})
+		}, time.Hour)},
+		{name: "test cannot be removed", cause: saved(func(s *swarm, _ *snapshot.Record) {
+			s.addTest(snapshot.Test{Name: "skep-test-0a1b2c", Alive: time.Now(), Error: "node n4: it is down"})
+		}, time.Hour), faults: []string{"snapshot: cannot be removed: node n4: it is down"}},
 		{name: "not set up", cause: func(s *swarm) {
 			s.n(2).lacksRestic = true
 			s.addWriter("a_db", map[string]string{swarmv1.LabelStack: "a"})

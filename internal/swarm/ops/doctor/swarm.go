@@ -64,7 +64,7 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 	slices.SortFunc(members, func(a, b Member) int {
 		return cmp.Or(cmp.Compare(a.Hostname, b.Hostname), cmp.Compare(a.ID, b.ID))
 	})
-	view, now := s.View(), time.Now()
+	view, now := withoutTests(s, s.View()), time.Now()
 	swarm.Consequences, swarm.Outages = map[string][]finding.Finding{}, map[string]bool{}
 	swarm.Snapshots = stackdata.SnapshotOverview(view)
 	swarm.Unsaved = unsavedOwners(view, swarm.Snapshots.Schedule != "")
@@ -80,7 +80,7 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 	swarm.Notes = slices.Concat(swarm.Notes, gatheredStacks(view), d.leftoverNotes(ctx, view, quick))
 	swarm.checkRoot(view, now)
 	swarm.Unsigned, swarm.ExternalCAs = unsignedNodes(view, now), externalCAs(view)
-	swarm.Findings = append(swarm.Findings, overlaps(view)...)
+	swarm.Findings = slices.Concat(swarm.Findings, overlaps(view), testLeftovers(view, now))
 	swarm.Notes = slices.Concat(swarm.Notes, stackNotes(view), dataNotices(view), ambiguousNames(view), mistakenLabels(view))
 	if d.cfg.SwarmFindings != nil {
 		swarm.Findings = append(swarm.Findings, d.cfg.SwarmFindings()...)

@@ -36,7 +36,7 @@ type chooser struct {
 // choose returns the manifests that a request means, and adds its notes to the plan. failed has the stacks whose
 // manifests cannot be read.
 func (j *job) choose(ctx context.Context, v *store.View, r snapshot.RestoreRequest) (manifests []*catalog.Manifest, failed []failure, _ error) {
-	j.catalog.Entries = slices.DeleteFunc(j.catalog.Entries, func(e *catalog.Entry) bool { return !j.mayRead(ctx, e) })
+	j.hideUnreadable(ctx)
 	c := &chooser{catalog: j.catalog, request: r, isDeployed: func(stack string) bool { return len(records.ServicesOf(v, stack)) > 0 }}
 	find := c.named
 	if r.All {

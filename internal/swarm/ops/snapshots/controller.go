@@ -1,4 +1,4 @@
-// Package snapshots saves stacks to a repository of restic, and restores them. The manager that gets a request does the
+// Package snapshots saves stacks to a repository of restic, restores them, and tests that. The manager that gets a request does the
 // work, and the leader follows the schedule. Package contents decides what to save and to restore, package catalog has
 // the format, and package snapshotapi has the routes.
 package snapshots
@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -20,6 +21,7 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/restic"
 	"github.com/skep/skep/internal/multiengine/images"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
@@ -35,13 +37,18 @@ const (
 	// leaderTimeout limits the wait for the leader. It is long enough for an election.
 	leaderTimeout = 30 * time.Second
 	pollInterval  = 200 * time.Millisecond
+	// maxUploads is the number of stacks that a manager saves at a time. Each takes a process of restic.
+	maxUploads = 3
 )
 
 // Controller does all work on snapshots of one node. Requests are limited to the access.User in their context.
 type Controller struct {
 	Config
-	// writing lets one job at a time write to the repository.
-	writing *semaphore.Weighted
+	turns   turns
+	uploads *semaphore.Weighted
+	readers *restic.Readers
+	// describing keeps the lines about one snapshot together.
+	describing sync.Mutex
 }
 
 // Config configures a Controller.
@@ -74,11 +81,12 @@ type Engines interface {
 	UnpublishedImage(context.Context, *swarmv1.ContainerSpec) images.Unpublished
 	SaveImage(context.Context, *swarmv1.ContainerSpec, io.Writer) error
 	RestoreImage(ctx context.Context, c *swarmv1.ContainerSpec, givesName bool, write func(io.Writer) error) error
+	LastLines(ctx context.Context, t *swarmv1.Task, count int) ([]string, error)
 }
 
 // New returns a Controller. It saves nothing by the schedule before Run.
 func New(cfg Config) *Controller {
-	return &Controller{Config: cfg, writing: semaphore.NewWeighted(1)}
+	return &Controller{Config: cfg, uploads: semaphore.NewWeighted(maxUploads), readers: restic.NewReaders()}
 }
 
 // Overview returns the settings, and the last snapshot of each stack that the user sees.
@@ -89,8 +97,10 @@ func (c *Controller) Overview(ctx context.Context) (snapshot.Overview, error) {
 	}
 	o := stackdata.SnapshotOverview(view)
 	if !access.UserOf(ctx).IsAdmin() {
-		o = snapshot.Overview{Schedule: o.Schedule, Keep: o.Keep, Stacks: o.Stacks}
-		maps.DeleteFunc(o.Stacks, func(stack string, _ snapshot.Status) bool { return checkStacks(ctx, stack) != nil })
+		o = snapshot.Overview{Schedule: o.Schedule, Keep: o.Keep, Test: o.Test, Stacks: o.Stacks, Tests: o.Tests}
+		isHidden := func(stack string, _ snapshot.Status) bool { return checkStacks(ctx, stack) != nil }
+		maps.DeleteFunc(o.Stacks, isHidden)
+		maps.DeleteFunc(o.Tests, isHidden)
 	}
 	return o, nil
 }
@@ -132,6 +142,19 @@ func (c *Controller) Check(ctx context.Context, r snapshot.CheckRequest, progres
 	j := &job{Controller: c, emit: progress}
 	err := j.check(ctx, r)
 	return j.result, err
+}
+
+// Test restores the newest snapshots of stacks in isolation, and records whether their services work.
+func (c *Controller) Test(ctx context.Context, r snapshot.TestRequest, progress Progress) (snapshot.Event, error) {
+	j := &job{Controller: c, emit: progress}
+	err := j.test(ctx, r)
+	return j.result, err
+}
+
+// Export writes files of a snapshot as a tar archive. It calls begin once it has found the snapshot, and writes to the result.
+func (c *Controller) Export(ctx context.Context, r snapshot.ExportRequest, begin func(snapshot.Summary) io.Writer) error {
+	j := &job{Controller: c, emit: func(snapshot.Event) {}}
+	return j.exportFiles(ctx, r, begin)
 }
 
 // view returns a state that the leader has just confirmed.

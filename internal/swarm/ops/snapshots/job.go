@@ -55,7 +55,7 @@ func (m *meter) Write(p []byte) (int, error) {
 }
 
 func (c *Controller) client(r restic.Repository) *restic.Client {
-	return &restic.Client{Repository: r, RunDir: c.RunDir, CacheDir: c.CacheDir}
+	return &restic.Client{Repository: r, RunDir: c.RunDir, CacheDir: c.CacheDir, Readers: c.readers}
 }
 
 var errNotSetUp = errdefs.ErrConflict.WithMessage("this swarm has no repository for snapshots: run skep snapshot setup " +
@@ -83,6 +83,9 @@ func (j *job) open(ctx context.Context, from *restic.Repository) error {
 		return dockerapi.Invalid("%v", err)
 	}
 	j.catalog = &catalog.Catalog{Client: j.client(*from), Swarm: view.Cluster().GetId()}
+	if j.settings != nil { // restic cannot change its limit while it runs, so each upload that might run gets an equal share
+		j.catalog.LimitUpload = j.settings.LimitUpload / int64(min(max(len(snapshot.Stacks(view.Services.Unordered())), 1), maxUploads))
+	}
 	j.catalog.Warn = func(text string) { j.say("%s", text) }
 	j.Engines.Ready(ctx)
 	if err := j.catalog.Load(ctx); err != nil {
@@ -98,6 +101,11 @@ func (j *job) mayRead(ctx context.Context, e *catalog.Entry) bool {
 		return access.UserOf(ctx).IsAdmin()
 	}
 	return checkStacks(ctx, e.Stack) == nil
+}
+
+// hideUnreadable leaves the catalog only the entries that exist for the user in ctx.
+func (j *job) hideUnreadable(ctx context.Context) {
+	j.catalog.Entries = slices.DeleteFunc(j.catalog.Entries, func(e *catalog.Entry) bool { return !j.mayRead(ctx, e) })
 }
 
 func (j *job) list(ctx context.Context, r snapshot.ListRequest) error {

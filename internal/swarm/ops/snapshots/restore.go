@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +46,9 @@ func (j *job) restore(ctx context.Context, request snapshot.RestoreRequest) erro
 	if request.All == (len(request.Snapshots) > 0) || request.As != "" && len(request.Snapshots) != 1 {
 		return dockerapi.Invalid("name some stacks or snapshots, or else all; a rehearsal takes one")
 	}
+	if skeplabel.IsTestStack(request.As) {
+		return dockerapi.Invalid("the name %s is reserved for tests", request.As)
+	}
 	if err := j.open(ctx, request.From); err != nil {
 		return err
 	}
@@ -75,6 +79,7 @@ func (j *job) restore(ctx context.Context, request snapshot.RestoreRequest) erro
 			continue
 		}
 		lines = append(lines, plan.Lines...)
+		j.result.IsDataOnly = plan.IsDataOnly
 	}
 	j.result.Plan = slices.Concat(lines, j.result.Plan)
 	return j.reportFailures(failed, request.DryRun)
@@ -130,9 +135,13 @@ func (r *restoration) run(ctx context.Context, onlyChecks bool) error {
 	if err != nil {
 		return fmt.Errorf("%w; the services and their data are as they were", err)
 	}
-	r.sayRestored(older)
+	if !r.isTest() {
+		r.sayRestored(older)
+	}
 	return nil
 }
+
+func (r *restoration) isTest() bool { return skeplabel.IsTestStack(r.Stacks[0]) }
 
 // handover returns the plan as the leader gets it.
 func (r *restoration) handover() *localvolume.Handover {
@@ -202,9 +211,9 @@ func (r *restoration) checkRole(ctx context.Context, _ *store.View, control swar
 		return nil
 	}
 	for _, l := range r.Loads {
-		for _, saved := range l.SavedNames {
-			if localvolume.IsDirectory(saved) {
-				return access.Denied("only an admin can restore the stack %s, because it has the path %s of a node", l.SavedStack, saved)
+		for _, name := range slices.Concat(l.SavedNames, l.Names) {
+			if localvolume.IsDirectory(name) {
+				return access.Denied("only an admin can restore the stack %s, because it has the path %s of a node", l.SavedStack, name)
 			}
 		}
 	}
@@ -236,7 +245,7 @@ func (r *restoration) stageAll(ctx context.Context) error {
 		if r.Images[s] == "" {
 			continue
 		}
-		if err := r.Engines.RestoreImage(ctx, c, access.UserOf(ctx).IsAdmin(), read); err != nil {
+		if err := r.Engines.RestoreImage(ctx, c, access.UserOf(ctx).IsAdmin() && !r.isTest(), read); err != nil {
 			return fmt.Errorf("cannot load the image of %s: %w", nameOf(s), err)
 		}
 	}
@@ -273,10 +282,10 @@ func (r *restoration) completeSpecs(ctx context.Context, v *store.View, control 
 		spec := s.GetSpec()
 		present := v.Services.ByName(nameOf(s))
 		for _, secret := range spec.GetTask().GetContainer().GetSecrets() {
-			secret.SecretId = v.Secrets.ByName(secret.GetSecretName()).GetId()
+			secret.SecretId = cmp.Or(secret.GetSecretId(), v.Secrets.ByName(secret.GetSecretName()).GetId())
 		}
 		for _, config := range spec.GetTask().GetContainer().GetConfigs() {
-			config.ConfigId = v.Configs.ByName(config.GetConfigName()).GetId()
+			config.ConfigId = cmp.Or(config.GetConfigId(), v.Configs.ByName(config.GetConfigName()).GetId())
 		}
 		if err := checkSpec(ctx, control, present, spec); err != nil {
 			return fmt.Errorf("service %s: %w", nameOf(s), plain(err))
@@ -309,7 +318,7 @@ func (r *restoration) stage(ctx context.Context, l *contents.Load) error {
 	}}
 	var reader errgroup.Group
 	reader.Go(func() error {
-		err := r.catalog.ReadPart(reading, l.File, r.meter(out, l.Size, "Staging the data of %s on %s", l.Stack, l.Node))
+		err := r.catalog.ReadPart(reading, l.File, r.meter(out, l.Size, "Staging the data of %s on %s", l.SavedStack, l.Node))
 		defer out.CloseWithError(err)
 		if reading.Err() != nil { // the node has answered first, so its error is the cause
 			return nil

@@ -32,6 +32,9 @@ import (
 // maxQuestions is the number of questions about directories that are open at a time.
 const maxQuestions = 32
 
+// markInterval is the time after which an upload is marked as unfinished. restic records its progress only every ten minutes.
+const markInterval = 5 * time.Minute
+
 // saveStack saves a stack, and sets the ID, the time, the volumes and the gaps of the result.
 func (j *job) saveStack(ctx context.Context, stack string, result *snapshot.Status) error {
 	view, err := j.view(ctx)
@@ -52,6 +55,8 @@ func (j *job) saveStack(ctx context.Context, stack string, result *snapshot.Stat
 		m.ID = fmt.Sprintf("%08x", rand.Uint32())
 	}
 	m.Time = result.Time
+	stopMarking := j.markWhenLong(ctx, stack)
+	defer stopMarking()
 	for i, source := range c.Sources {
 		home := source.Home
 		home.File = catalog.DataFile(m, i)
@@ -71,6 +76,7 @@ func (j *job) saveStack(ctx context.Context, stack string, result *snapshot.Stat
 			return fmt.Errorf("it cannot be read back from the damaged repository: %w; see skep doctor", err)
 		}
 	}
+	stopMarking() // a mark counts until a later manifest
 	if err := j.catalog.PutManifest(ctx, m); err != nil {
 		return err
 	}
@@ -80,6 +86,14 @@ func (j *job) saveStack(ctx context.Context, stack string, result *snapshot.Stat
 	j.result.Snapshots = append(j.result.Snapshots, m.Summary)
 	j.describe(c)
 	return nil
+}
+
+// markWhenLong protects the progress of an upload from prunes once there is any to lose.
+func (j *job) markWhenLong(ctx context.Context, stack string) (stop func()) {
+	isMarked := false
+	return repeat(ctx, markInterval, func(ctx context.Context) {
+		isMarked = isMarked || j.catalog.MarkUnfinished(ctx, stack) == nil // the upload reports the errors of the repository
+	})
 }
 
 // complete asks the nodes the questions of a survey. The answers of a node that is down or fails stay unknown.
@@ -134,6 +148,8 @@ func (j *job) checkReplaceable(ctx context.Context, c *contents.Collection) erro
 
 // describe says what a new snapshot has, and what it lacks.
 func (j *job) describe(c *contents.Collection) {
+	j.describing.Lock()
+	defer j.describing.Unlock()
 	j.say("Saved the stack %s as %s: %s of data.", c.Stack, c.ID, units.BytesSize(float64(c.Size)))
 	if len(c.Homes) > 1 {
 		j.say("  Its data is on %d nodes, and each was saved at another moment.", len(c.Homes))

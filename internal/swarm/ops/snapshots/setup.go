@@ -42,6 +42,9 @@ func (j *job) setup(ctx context.Context, r snapshot.SetupRequest) error {
 	if _, err := skeplabel.ParseSchedule(s.Schedule); err != nil {
 		return dockerapi.Invalid("invalid schedule: %v", err)
 	}
+	if err := applyTestAndLimit(s, r); err != nil {
+		return dockerapi.Invalid("%v", err)
+	}
 	if !r.Off {
 		if err := checkSettings(view, s); err != nil {
 			return dockerapi.Invalid("%v", err)
@@ -58,6 +61,29 @@ func (j *job) setup(ctx context.Context, r snapshot.SetupRequest) error {
 	return j.change(ctx, func(ctx context.Context, v *store.View, control swarmv1.ControlClient) error {
 		return resource.ReplacePrivate(ctx, control, snapshot.SettingsName, v.Secrets.ByName(snapshot.SettingsName), s)
 	})
+}
+
+// applyTestAndLimit changes the schedule of tests and the limit of uploads as a request says.
+func applyTestAndLimit(s *snapshot.Settings, r snapshot.SetupRequest) error {
+	if r.LimitUpload != nil {
+		s.LimitUpload = *r.LimitUpload
+	}
+	if s.LimitUpload != 0 && s.LimitUpload < snapshot.MinLimitUpload {
+		return fmt.Errorf("the limit of uploads must be 0 for none, or at least %dk", snapshot.MinLimitUpload>>10)
+	}
+	switch r.Test {
+	case "":
+	case snapshot.TestOff:
+		s.Test = ""
+		s.TestSince = time.Now().UTC()
+	default:
+		if _, err := skeplabel.ParseSchedule(r.Test); err != nil {
+			return fmt.Errorf("invalid schedule of tests: %w", err)
+		}
+		s.Test = r.Test
+		s.TestSince = time.Now().UTC()
+	}
+	return nil
 }
 
 // checkSettings returns an error if the swarm cannot save snapshots with this retention and repository.

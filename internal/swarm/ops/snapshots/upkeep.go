@@ -7,11 +7,10 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/restic"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
+	"github.com/skep/skep/internal/swarm/ops/snapshots/catalog"
 )
-
-// fullReadLimit is how long it may take to read all data of a repository.
-const fullReadLimit = 7 * 24 * time.Hour
 
 // upkeep is one check of the repository.
 type upkeep struct {
@@ -20,6 +19,28 @@ type upkeep struct {
 	reading snapshot.Reading
 	// hasPassed and hasFoundDamage are both false if the check could not take place.
 	hasPassed, hasFoundDamage bool
+}
+
+func upkeepStep() step {
+	u := new(upkeep)
+	return u.step("cannot check and prune the repository", u.readSampleAndPrune, u.storeAttempt)
+}
+
+func (j *job) check(ctx context.Context, _ snapshot.CheckRequest) error {
+	u := new(upkeep)
+	return j.write(ctx, []step{u.step("cannot read all data", u.readAll, u.storeFullRead)})
+}
+
+func (u *upkeep) step(failure string, do func(context.Context, *snapshot.Status) error, store func(*snapshot.Record, snapshot.Status)) step {
+	return step{
+		failure: failure, turn: upkeepTurn, store: store,
+		do: func(ctx context.Context, j *job, result *snapshot.Status) error {
+			u.job = j
+			u.reading = j.recorded.Reading
+			return do(ctx, result)
+		},
+		edit: func(r *snapshot.Record, change func(snapshot.Status) snapshot.Status) { r.Upkeep = change(r.Upkeep) },
+	}
 }
 
 // read runs a check, and keeps its result.
@@ -37,10 +58,23 @@ func (u *upkeep) readSampleAndPrune(ctx context.Context, result *snapshot.Status
 	if err := u.read(ctx, u.catalog.ReadSample); err != nil {
 		return err
 	}
-	if u.reading.Damage != "" {
+	if u.reading.Damage != "" || u.settings.Keep == snapshot.KeepAll {
 		return nil
 	}
-	return u.catalog.Prune(ctx, u.settings.Keep, result.Time)
+	view, err := u.view(ctx)
+	if err != nil {
+		return err
+	}
+	stacks := snapshot.Stacks(view.Services.Unordered())
+	isGone := func(stack string) bool { return stacks[stack].IsZero() }
+	plan, err := u.catalog.PlanPrune(ctx, catalog.Retention{Keep: u.settings.Keep, Swarm: u.catalog.Swarm, IsGone: isGone}, result.Time)
+	if err != nil {
+		return err
+	}
+	if len(plan.Unfinished) > 0 {
+		u.say("No room is freed until the upload of %s is finished.", words.List(plan.Unfinished))
+	}
+	return u.catalog.Prune(ctx, plan)
 }
 
 func (u *upkeep) storeAttempt(r *snapshot.Record, result snapshot.Status) {
@@ -72,6 +106,10 @@ func (u *upkeep) storeFullRead(r *snapshot.Record, _ snapshot.Status) {
 // storeFindings stores the reading. It also takes back the last snapshot of a stack if the repository no longer has it, as
 // after a repair. The schedule then saves that stack again.
 func (u *upkeep) storeFindings(r *snapshot.Record) {
+	r.Upkeep.Working = time.Time{}
+	if u.job == nil { // the repository could not be opened
+		return
+	}
 	// If another manager has recorded a check meanwhile, only damage is news.
 	if r.Reading == u.recorded.Reading || u.hasFoundDamage {
 		r.Reading = u.reading

@@ -134,6 +134,9 @@ func CheckSettled(r *localvolume.Record) error {
 
 // StuckRemedy says what a user can do about an import or a restore that cannot finish.
 func StuckRemedy(h *localvolume.Handover) string {
+	if slices.ContainsFunc(h.Stacks, skeplabel.IsTestStack) {
+		return "mend the cause, and skep finishes and removes this test of a snapshot by itself"
+	}
 	again := "import the data again"
 	if h.Kind == localvolume.RestoreMove {
 		again = "run " + skeplabel.RestoreCommand(map[string]string{skeplabel.HeldLabel: h.Command}) + " again"

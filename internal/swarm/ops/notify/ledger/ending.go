@@ -31,6 +31,8 @@ func ending(key string, scope finding.Scope, verdict finding.Verdict) string {
 		return fmt.Sprintf("The %s is ready for a failover.", scope.Owner)
 	case finding.InSnapshot:
 		return fmt.Sprintf("The %s has a new snapshot.", scope.Owner)
+	case finding.InTest:
+		return fmt.Sprintf("A snapshot of %s has passed its test.", scope.Owner)
 	case finding.InSchedule:
 		return "Snapshots are saved again."
 	case finding.InUpkeep:
@@ -66,6 +68,8 @@ func removal(scope finding.Scope) string {
 		return fmt.Sprintf("The %s was removed, or no longer asks for a failover.", scope.Owner)
 	case finding.InSnapshot:
 		return fmt.Sprintf("The %s was removed, or is no longer meant to be saved.", scope.Owner)
+	case finding.InTest:
+		return fmt.Sprintf("The %s was removed, or its snapshots are no longer tested.", scope.Owner)
 	case finding.InSchedule, finding.InUpkeep:
 		return "The swarm no longer uses that repository for snapshots."
 	case finding.InRestore, finding.InData:

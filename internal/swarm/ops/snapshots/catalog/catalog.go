@@ -32,12 +32,12 @@ const (
 	manifestTag = "skep-manifest"
 	partTag     = "skep-part"
 	swarmTag    = "skep-swarm"
-
-	// SaveLimit is how long it may take to save one stack. A part that is older and has no manifest never gets one.
-	SaveLimit = 24 * time.Hour
+	// unfinishedTag has the name of a stack; see MarkUnfinished.
+	unfinishedTag = "unfinished"
 )
 
-// Catalog is a repository, as one swarm uses it. It reads the snapshots of all swarms, and changes only its own.
+// Catalog is a repository, as one swarm uses it. It reads the snapshots of all swarms, and saves as its own.
+// A copy of a Catalog is independent of the original.
 type Catalog struct {
 	*restic.Client
 	Swarm string
@@ -55,10 +55,17 @@ type Entry struct {
 }
 
 // Load reads the list of snapshots.
-func (c *Catalog) Load(ctx context.Context) (err error) {
-	if c.stored, err = c.Snapshots(ctx); err != nil {
+func (c *Catalog) Load(ctx context.Context) error {
+	stored, err := c.Snapshots(ctx)
+	if err != nil {
 		return err
 	}
+	c.index(stored)
+	return nil
+}
+
+func (c *Catalog) index(stored []restic.Snapshot) {
+	c.stored = stored
 	c.Entries = nil
 	c.parts = map[string]restic.Snapshot{}
 	for _, s := range c.stored {
@@ -73,7 +80,6 @@ func (c *Catalog) Load(ctx context.Context) (err error) {
 		}
 	}
 	slices.SortStableFunc(c.Entries, func(a, b *Entry) int { return a.Time.Compare(b.Time) })
-	return nil
 }
 
 // entryOf returns the entry for one of restic's snapshots, or nil if that is no manifest.
@@ -240,6 +246,13 @@ func (c *Catalog) PutManifest(ctx context.Context, m *Manifest) error {
 	}
 	all := append(strings.Split(tags.Encode(), "&"), "time="+m.Time.UTC().Format(time.RFC3339Nano), manifestTag)
 	return c.put(ctx, url.QueryEscape(m.Stack)+".json", text, all...)
+}
+
+// MarkUnfinished keeps all prunes from removing what the upload of a stack has sent so far, until that stack has a newer
+// manifest. The mark is a part, so that release 0.4.0 removes it like any part without a manifest.
+func (c *Catalog) MarkUnfinished(ctx context.Context, stack string) error {
+	file := url.QueryEscape(stack) + ".unfinished"
+	return c.put(ctx, file, []byte("An upload has begun.\n"), partTag, unfinishedTag+"="+url.QueryEscape(stack))
 }
 
 // PutSwarm stores an archive with the swarm's own state.

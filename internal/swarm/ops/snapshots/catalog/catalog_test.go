@@ -5,6 +5,7 @@ package catalog_test
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"io"
 	"os"
@@ -68,7 +69,10 @@ func TestCatalog_expiresOnlyItsOwnSnapshots_andListsOnlyWholeOnes(t *testing.T) 
 		t.Fatal(err)
 	}
 
-	must(t, c.Prune(ctx, "last=1", time.Now().Add(2*catalog.SaveLimit)))
+	plan, err := c.PlanPrune(ctx, catalog.Retention{Keep: "last=1", Swarm: "own"}, time.Now().Add(48*time.Hour))
+	must(t, err)
+	must(t, c.Prune(ctx, plan))
+	must(t, c.Load(ctx))
 	stored, err := c.Snapshots(ctx)
 	must(t, err)
 	if len(stored) != 4 || c.ByID("1") == nil || c.ByID("2") != nil {
@@ -85,5 +89,27 @@ func TestCatalog_expiresOnlyItsOwnSnapshots_andListsOnlyWholeOnes(t *testing.T) 
 	must(t, os.Remove(filepath.Join(c.Address, "snapshots", stored[part].ID)))
 	if must(t, c.Load(ctx)); c.ByID("3") != nil {
 		t.Error("a snapshot is listed without its data")
+	}
+}
+
+func TestPrune_keepsWhatAnUnfinishedUploadHasSent(t *testing.T) {
+	ctx := t.Context()
+	c := newCatalog(t)
+	// After a crash, an upload has left data that no snapshot of restic refers to.
+	must(t, c.PutPart(ctx, "first.tar", func(_ context.Context, to io.Writer) error {
+		_, err := io.CopyN(to, rand.Reader, 1<<20)
+		return err
+	}))
+	must(t, os.RemoveAll(filepath.Join(c.Address, "snapshots")))
+	pack, _ := largestPack(t, c.Address)
+	must(t, c.MarkUnfinished(ctx, "shop"))
+
+	for _, isGone := range []bool{false, true} {
+		plan, err := c.PlanPrune(ctx, catalog.Retention{Keep: "last=1", IsGone: func(string) bool { return isGone }}, time.Now())
+		must(t, err)
+		must(t, c.Prune(ctx, plan))
+		if _, err := os.Stat(pack); errors.Is(err, os.ErrNotExist) != isGone {
+			t.Errorf("if the stack is gone is %t, its data has %v", isGone, err)
+		}
 	}
 }

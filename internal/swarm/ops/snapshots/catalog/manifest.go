@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
@@ -46,4 +47,11 @@ func (o Objects) MarshalJSON() ([]byte, error) { return protojson.Marshal(o.Stor
 func (o *Objects) UnmarshalJSON(text []byte) error {
 	o.StoreSnapshot = new(swarmv1.StoreSnapshot)
 	return protojson.Unmarshal(text, o.StoreSnapshot)
+}
+
+// Clone returns a deep copy of the manifest's objects, which plans modify. It shares the rest.
+func (m *Manifest) Clone() *Manifest {
+	clone := *m
+	clone.Objects = Objects{proto.CloneOf(m.Objects.StoreSnapshot)}
+	return &clone
 }

@@ -246,7 +246,7 @@ func TestRestore_refuses(t *testing.T) {
 		"needs port 80, which blog has": {other, saved(t), ""},
 		"node.labels.disk==fast":        {empty(t, "a"), saved(t, "node.hostname==n2", "node.labels.disk==fast"), ""},
 		"would mount shop_rows":         {empty(t, "a"), saved(t, `"source": "shop_rows"`, `"source": "v{{.Service.ID}}"`), ""},
-		"a name that no stack has":      {shop(t), saved(t, "shop", "blog"), "shop"},
+		"another name than the saved":   {shop(t), saved(t), "shop"},
 	} {
 		if err := c.restore(c.Manifest, c.as, nil).Err; err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

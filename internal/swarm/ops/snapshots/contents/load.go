@@ -22,7 +22,7 @@ import (
 type Load struct {
 	*catalog.Home
 	localvolume.Load
-	// SavedNames and SavedStack are what Names and Stack were called. They differ in a rehearsal.
+	// SavedNames and SavedStack are what Names and Stack were called. They differ if another stack gets the data.
 	SavedNames []string
 	SavedStack string
 
@@ -61,10 +61,13 @@ func sharingData(v *store.View, manifests []*catalog.Manifest) (groups [][]*cata
 	return groups
 }
 
-// addLoad completes a load, except for a node that is not given.
-func (p *Plan) addLoad(l *Load) {
+// addLoad completes a load, except for a node that is not given. rename returns the new name of saved data, or "" to leave it out.
+func (p *Plan) addLoad(l *Load, rename func(saved string) string) {
 	for _, saved := range l.Volumes {
-		name := p.rehearsal.rename(saved)
+		name := rename(saved)
+		if name == "" {
+			continue
+		}
 		if other := p.loadOf(name); other != nil { // two stacks that write to the same data have both saved it
 			p.say("%s comes from the snapshot of %s", name, other.Stack)
 			l.joins = cmp.Or(other.joins, other)
@@ -77,7 +80,7 @@ func (p *Plan) addLoad(l *Load) {
 	if len(l.Names) == 0 {
 		return
 	}
-	if p.rehearsal == nil {
+	if l.Stack == l.SavedStack {
 		l.SavedOn = l.Hostname
 	}
 	l.line = len(p.Lines)
@@ -128,7 +131,7 @@ func (p *Plan) checkName(name string) {
 	mountsIt := func(s *swarmv1.Service) bool {
 		return slices.ContainsFunc(p.mounts[s], func(m localvolume.Mount) bool { return m.Name == name && m.Bound })
 	}
-	if !slices.ContainsFunc(p.Services, mountsIt) {
+	if !p.IsDataOnly && !slices.ContainsFunc(p.Services, mountsIt) {
 		p.refuse("no restored service would mount %s, because of a template in its name; use restic dump and skep volume import", name)
 	}
 	if r := records.GetOrNew(p.view, name); p.rehearsal != nil && r.Stack != "" && r.Stack != p.rehearsal.to {
@@ -139,7 +142,7 @@ func (p *Plan) checkName(name string) {
 // noteHomelessData names the directories that a service writes to and may lose sight of, because they have no home.
 func (p *Plan) noteHomelessData(s *swarmv1.Service) {
 	hasPolicy := labelsOf(s)[skeplabel.Compose] == "true" || skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) != ""
-	if hasPolicy || p.rehearsal != nil || tasks.IsGlobal(s) {
+	if hasPolicy || p.rehearsal != nil || p.IsDataOnly || tasks.IsGlobal(s) {
 		return
 	}
 	hasLoad := slices.ContainsFunc(p.mounts[s], func(m localvolume.Mount) bool { return m.Bound && p.loadOf(m.Name) != nil })

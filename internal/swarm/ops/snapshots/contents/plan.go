@@ -39,6 +39,8 @@ type Plan struct {
 	// Images has the files with the images of Services.
 	Images map[*swarmv1.Service]string
 	Loads  []*Load
+	// IsDataOnly is set if another deployed stack gets the data, and keeps its services.
+	IsDataOnly bool
 	// Lines describe the plan to people.
 	Lines []string
 
@@ -55,8 +57,10 @@ type Scheduler interface {
 	PlaceLoads(v *store.View, h *localvolume.Handover, now time.Time) (nodes []localvolume.Node, problems []error)
 }
 
-// Restore plans the return to some snapshots, and modifies their manifests. as is the name of a rehearsal, or empty. node
-// gets all data, unless it is nil. The plans are to be carried out in order, and each works even if others fail.
+// Restore plans the return to some snapshots, and modifies their manifests. as is empty, or the name of a rehearsal, of
+// a test, or of a deployed stack that gets only the data. node gets all data, unless it is nil.
+//
+// The plans are to be carried out in order, and each works even if others fail.
 func Restore(v *store.View, manifests []*catalog.Manifest, as string, node *swarmv1.Node, homes Scheduler) (all []*Plan) {
 	var good []*Plan
 	for _, group := range sharingData(v, manifests) {
@@ -73,6 +77,9 @@ func Restore(v *store.View, manifests []*catalog.Manifest, as string, node *swar
 		}
 		p.placeLoads(homes)
 		p.checkServices()
+		if skeplabel.IsTestStack(as) {
+			p.yieldRoom()
+		}
 		p.Err = errors.Join(p.problems...)
 		if p.Err == nil {
 			good = append(good, p)
@@ -85,8 +92,16 @@ func Restore(v *store.View, manifests []*catalog.Manifest, as string, node *swar
 func (p *Plan) addStack(m *catalog.Manifest, as string, node *swarmv1.Node) {
 	stack := cmp.Or(as, m.Stack)
 	p.Lines = append(p.Lines, fmt.Sprintf("Stack %s, from snapshot %s of %s UTC:", stack, m.ID, m.Time.UTC().Format(time.DateTime)))
+	isDeployed := slices.ContainsFunc(p.Present, func(s *swarmv1.Service) bool { return labelsOf(s)[rehearsalLabel] == "" })
+	if as != "" && as != m.Stack && isDeployed {
+		p.addOnlyData(m, as, node)
+		return
+	}
 	for _, s := range m.Objects.GetServices() {
 		p.Images[s] = m.Images[nameOf(s)]
+	}
+	if skeplabel.IsTestStack(as) {
+		p.chooseTested(m)
 	}
 	if as != "" {
 		p.rehearse(m, as)
@@ -101,7 +116,7 @@ func (p *Plan) addStack(m *catalog.Manifest, as string, node *swarmv1.Node) {
 		}
 	}
 	for _, home := range m.Homes {
-		p.addLoad(&Load{Home: home, Load: localvolume.Load{Stack: stack, Node: localvolume.NodeOf(node)}, SavedStack: m.Stack})
+		p.addLoad(&Load{Home: home, Load: localvolume.Load{Stack: stack, Node: localvolume.NodeOf(node)}, SavedStack: m.Stack}, p.rehearsal.rename)
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Omitted)) {
 		p.say("%s is not in the snapshot: %s", name, m.Omitted[name])
@@ -234,7 +249,7 @@ func (p *Plan) addService(m *catalog.Manifest, s *swarmv1.Service) {
 // keepPresent gives a saved service what does not go back: the protection of its data, and the login to its registry.
 func keepPresent(s, present *swarmv1.Service) {
 	s.Id = present.GetId()
-	for _, label := range []string{skeplabel.Standby, skeplabel.Failover, skeplabel.Snapshot, skeplabel.SnapshotSkip} {
+	for _, label := range []string{skeplabel.Standby, skeplabel.Failover, skeplabel.Snapshot, skeplabel.SnapshotSkip, skeplabel.SnapshotTest} {
 		if labelsOf(s)[label] = labelsOf(present)[label]; labelsOf(s)[label] == "" {
 			delete(labelsOf(s), label)
 		}

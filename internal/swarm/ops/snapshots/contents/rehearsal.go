@@ -1,6 +1,8 @@
 package contents
 
 import (
+	"fmt"
+	"hash/crc32"
 	"maps"
 	"path"
 	"regexp"
@@ -31,9 +33,8 @@ var (
 
 // rehearse turns the objects of a manifest into those of a rehearsal.
 func (p *Plan) rehearse(m *catalog.Manifest, as string) {
-	isProduction := func(s *swarmv1.Service) bool { return labelsOf(s)[rehearsalLabel] == "" }
-	if !stackName.MatchString(as) || as == m.Stack || slices.ContainsFunc(p.Present, isProduction) {
-		p.refuse("a rehearsal needs a name that no stack has, of at most 40 lower-case letters, digits, - and _")
+	if !stackName.MatchString(as) || as == m.Stack {
+		p.refuse("--as needs another name than the saved stack has, of at most 40 lower-case letters, digits, - and _")
 	}
 	r := &rehearsal{from: m.Stack, to: as, networks: m.Objects.GetNetworks()}
 	for _, home := range m.Homes {
@@ -68,11 +69,17 @@ func (r *rehearsal) rename(name string) string {
 	return r.to + "_external-" + name
 }
 
-// adopt moves an object of the saved stack into the rehearsal, if there is one.
+// adopt moves an object of the saved stack into the rehearsal, if there is one. A test also gets its own copies of external
+// secrets and configs, so that all which it creates has its label.
 func (r *rehearsal) adopt(a *swarmv1.Annotations) {
-	if r != nil && a.GetLabels()[swarmv1.LabelStack] == r.from {
+	switch {
+	case r == nil:
+	case a.GetLabels()[swarmv1.LabelStack] == r.from:
 		a.Name = r.rename(a.GetName())
 		a.Labels[swarmv1.LabelStack] = r.to
+	case skeplabel.IsTestStack(r.to):
+		a.Name = fmt.Sprintf("%s_%x", r.to, crc32.ChecksumIEEE([]byte(a.GetName())))
+		a.Labels = r.labels()
 	}
 }
 
