@@ -70,7 +70,11 @@ func (t *trial) run(ctx context.Context, files int) error {
 	saveAgain := t.timed(ctx, `"$SKEP" snapshot create shop`)
 	growth := t.repositorySize(ctx)/first - 1
 	t.shell(ctx, `rm "$DATA"/0/0`)
-	restore := t.timed(ctx, `"$SKEP" snapshot restore -y shop`)
+	restore := t.timed(ctx, `"$SKEP" snapshot restore -y shop | while read -r line; do case $line in Stopping*) touch staged; esac; done`)
+	var rest float64 // the seconds that the service has taken to stop, to start and to settle
+	if staged, err := os.Stat(filepath.Join(t.env.Dir, "staged")); err == nil {
+		rest = time.Since(staged.ModTime()).Seconds()
+	}
 	if t.shell(ctx, checksum) != saved && t.err == nil {
 		return errors.New("the restored data differs")
 	}
@@ -86,6 +90,7 @@ func (t *trial) run(ctx context.Context, files int) error {
 	table := figures.NewTable(os.Stdout, fmt.Sprint(files*fileMiB, " MiB"), "skep", "restic alone", "ratio", "goal")
 	table.Rowf("save | %.1f s | %.1f s | %.2f | at most 1.5", save, resticSave, save/resticSave)
 	table.Rowf("restore | %.1f s | %.1f s | %.2f | at most 1.5", restore, resticRestore, restore/resticRestore)
+	table.Rowf("of that, until the data is on the disk | %.1f s | %.1f s | %.2f |", restore-rest, resticRestore, (restore-rest)/resticRestore)
 	table.Rowf("second snapshot | adds %.3f %% in %.1f s | | | below 1 %%", 100*growth, saveAgain)
 	table.Rowf("peak memory of a daemon | %.0f MiB | | | below 150 MiB", process.MiB(peak))
 	return nil
@@ -108,6 +113,10 @@ func (t *trial) shell(ctx context.Context, script string) (output string) {
 // timed drops the data and the repositories from the page cache, and returns the seconds that a script takes.
 func (t *trial) timed(ctx context.Context, script string) float64 {
 	t.shell(ctx, `sync -f .; find "$DATA" ./*/data -type f -exec dd if={} iflag=nocache count=0 status=none ';'`)
+	return t.seconds(ctx, script)
+}
+
+func (t *trial) seconds(ctx context.Context, script string) float64 {
 	began := time.Now()
 	t.shell(ctx, script)
 	return time.Since(began).Seconds()

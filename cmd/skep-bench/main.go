@@ -53,6 +53,7 @@ func commands() []command {
 		{"recovery", recovery.New, "a failover after 15 seconds with a sync each second, beside Patroni"},
 		{"failover", failover.New, "the outage and the lost writes when machines lose their power"},
 		{"snapshots", snapshots.New, "saving and restoring a stack, beside restic alone"},
+		{"year", snapshots.NewYear, "a year of snapshots of 30 stacks on a distant server"},
 		{"network", network.New, "paths to a container, and what networks cost a node"},
 		{"oneapi", oneapi.New, "reaching a container through a manager"},
 		{"access", access.New, "the checks of roles in docker service ls"},
