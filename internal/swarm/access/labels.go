@@ -33,6 +33,7 @@ var deployerLabels = map[labelOn]bool{
 	{skeplabel.Snapshot, skeplabel.OnService}:     true,
 	{skeplabel.Snapshot, skeplabel.OnVolume}:      true,
 	{skeplabel.SnapshotSkip, skeplabel.OnService}: true,
+	{skeplabel.SnapshotTest, skeplabel.OnService}: true,
 	{skeplabel.SharedData, skeplabel.OnService}:   true,
 	{skeplabel.Data, skeplabel.OnService}:         true,
 	{skeplabel.Compose, skeplabel.OnService}:      true,

@@ -91,7 +91,8 @@ func keepProtection(s, present *swarmv1.Service) {
 	})
 	keepsRecorded := hasOtherData && !leaves(s) && !leaves(present)
 	protection := []string{
-		skeplabel.Standby, skeplabel.Failover, skeplabel.Snapshot, skeplabel.SnapshotSkip, skeplabel.Data, skeplabel.VolumePolicy,
+		skeplabel.Standby, skeplabel.Failover, skeplabel.Snapshot, skeplabel.SnapshotSkip, skeplabel.SnapshotTest,
+		skeplabel.Data, skeplabel.VolumePolicy,
 	}
 	for _, label := range protection {
 		if value, isSet := labelsOf(present)[label]; isSet {
