@@ -110,3 +110,11 @@ func TestDoctor_printsTheAgeOfSnapshots(t *testing.T) {
 		t.Errorf("got\n%s", out)
 	}
 }
+
+func TestDoctor_showsAFailedTestAlsoAfterTestsAreTurnedOff(t *testing.T) {
+	tests := `{"Snapshots":{"shop":{}},"Tests":{"shop":{"Time":"2027-01-01T05:00:00Z","FailingSince":"2027-01-02T05:00:00Z"}},`
+	_, out, _ := runDoctor(t, 200, tests+doctorReport("")[1:], "")
+	if !strings.Contains(out, "\nshop    none            failed\n") {
+		t.Errorf("got\n%s", out)
+	}
+}

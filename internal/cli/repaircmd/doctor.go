@@ -154,7 +154,7 @@ func printDiagnosis(out io.Writer, r doctorreport.Report) error {
 // describeTest says when a snapshot was last tested, and how long its restore took.
 func describeTest(test snapshot.Status) string {
 	switch {
-	case test.Error != "":
+	case test.Error != "", !test.FailingSince.IsZero(): // turning tests off ends the fault, but is no pass
 		return "failed"
 	case test.Time.IsZero():
 		return "never"
