@@ -64,7 +64,7 @@ func (b *Builds) readBuild(ctx context.Context, query url.Values) (*state.Reques
 	if err := b.readBuildNetwork(r, sent); err != nil {
 		return nil, nil, err
 	}
-	if !hasPreferences(r) {
+	if !r.HasPreferences() { // the user's preferences take precedence over those that skep adds
 		r.Affinities = append(r.Affinities, cacheAffinities(sent)...)
 	}
 	return r, sent, nil
@@ -136,13 +136,6 @@ func (b *Builds) readBuildNetwork(r *state.Request, query url.Values) error {
 	}
 	query.Set("networkmode", name)
 	return r.Restrict(on, "network "+given)
-}
-
-// hasPreferences reports whether the user has set soft constraints or affinities. They take
-// precedence over those that skep adds.
-func hasPreferences(r *state.Request) bool {
-	soft := func(e placement.Expression) bool { return e.Soft }
-	return slices.ContainsFunc(r.Constraints, soft) || slices.ContainsFunc(r.Affinities, soft)
 }
 
 // cacheAffinities returns soft affinities for engines that have an image with the build's

@@ -83,6 +83,9 @@ func (cr *Creator) parseAndCreate(ctx context.Context, o Options) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
+	if r.HasPreferences() { // placement would not fail without the preferred node, but silently take another one
+		state.AwaitJoined(ctx, cr.cluster.Joining())
+	}
 	r.warnings = append(r.warnings, cr.cluster.FindData(ctx, &r.Request)...)
 	r.warnings = append(r.warnings, cr.cluster.VoidExclusions(&r.Request)...)
 	answer, err := cr.createNearReplaced(ctx, r)

@@ -20,11 +20,13 @@ func TestCreate_waitsBrieflyForANodeThatHasJustJoined(t *testing.T) {
 		takes   time.Duration
 		refusal string
 	}{
-		"it answers late":          {slow, "n2", time.Second, ""},
-		"it hangs":                 {(*enginetest.Engine).Freeze, "n2", 5 * time.Second, notReached},
-		"it has failed already":    {(*enginetest.Engine).Down, "n2", 0, notReached},
-		"another node is suitable": {slow, "n1", 0, ""},
-		"no node is suitable":      {slow, "n9", time.Second, "node is not n9"},
+		"it answers late":           {slow, "n2", time.Second, ""},
+		"it is preferred":           {slow, "~n2", time.Second, ""},
+		"it is preferred but hangs": {(*enginetest.Engine).Freeze, "~n2", 5 * time.Second, ""},
+		"it hangs":                  {(*enginetest.Engine).Freeze, "n2", 5 * time.Second, notReached},
+		"it has failed already":     {(*enginetest.Engine).Down, "n2", 0, notReached},
+		"another node is suitable":  {slow, "n1", 0, ""},
+		"no node is suitable":       {slow, "n9", time.Second, "node is not n9"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

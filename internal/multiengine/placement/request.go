@@ -26,6 +26,12 @@ type Request struct {
 	Rand *rand.Rand // used only by the random strategy; nil sorts by name
 }
 
+// HasPreferences reports whether the request has soft constraints or affinities.
+func (r *Request) HasPreferences() bool {
+	soft := func(e Expression) bool { return e.Soft }
+	return slices.ContainsFunc(r.Constraints, soft) || slices.ContainsFunc(r.Affinities, soft)
+}
+
 // Dependency is a container that must be on the same node.
 type Dependency struct {
 	Kind string // the option that requires it: --link, --volumes-from, --net
