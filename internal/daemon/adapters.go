@@ -29,7 +29,7 @@ type describeFunc = func(context.Context) (*swarmv1.NodeDescription, error)
 func (d *nodeDaemon) plugins() []*swarmv1.PluginDescription {
 	all := extension.Capabilities{
 		Publish: true, Compose: true, ReadSocket: true, History: true, OneOffs: true, Held: true, StackData: true, Leases: true,
-		TmpfsOwner: true, PrivateRecords: true, LeaseReports: true,
+		TmpfsOwner: true, PrivateRecords: true, LeaseReports: true, Stop: true,
 	}.Plugins()
 	if disk := d.diskStatus().Disk; disk != extension.DiskOK {
 		all = append(all, disk.Plugin())

@@ -35,6 +35,8 @@ import (
 	"github.com/skep/skep/internal/swarm/api/readsocket"
 	"github.com/skep/skep/internal/swarm/api/runapi"
 	"github.com/skep/skep/internal/swarm/api/snapshotapi"
+	"github.com/skep/skep/internal/swarm/api/stackdataapi"
+	"github.com/skep/skep/internal/swarm/api/statusapi"
 	"github.com/skep/skep/internal/swarm/api/userapi"
 	"github.com/skep/skep/internal/swarm/api/volumefiles"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
@@ -284,6 +286,8 @@ func assemble(
 		Routers: []dockerapi.Router{
 			volumefiles.Router{Node: d.node, Engines: d.engines, Scheduler: scheduler.New(previews)},
 			runapi.Router{Node: d.node},
+			stackdataapi.Router{CurrentView: d.node.CurrentView, Engines: d.engines},
+			statusapi.Router{Doctor: d.doctor, CatchUp: d.node.CatchUp},
 			snapshotapi.Router{Snapshots: d.snapshots},
 			drainapi.Router{Node: d.node, Engines: d.engines.Volumes(), Settings: cfg.Node.Volumes, Scheduler: scheduler.New(previews)},
 		},

@@ -41,6 +41,7 @@ func (d *Deployment) apply(ctx context.Context) error {
 		return err
 	}
 	d.reportNewData(ctx)
+	d.reportPorts()
 	d.awaitStandbys(ctx)
 	return d.withTimeout(ctx, d.removeObjects)
 }
@@ -76,6 +77,7 @@ func (d *Deployment) change(ctx context.Context) (history.Outcome, error) {
 		return history.Failed, err
 	}
 	if !d.cfg.Rollback {
+		forward.reportServing(ctx)
 		return history.Failed, d.withWayBack(err)
 	}
 	d.printf("Rolling back")

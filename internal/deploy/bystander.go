@@ -10,7 +10,7 @@ import (
 // markBystanders marks the steps that cannot fail the deploy: those that it neither changes nor needs. Starting a
 // stopped replica counts as a change only in a deploy without other changes.
 func (r *rollout) markBystanders() {
-	isChanged := func(s *step) bool { return s.Action != plan.Keep && (!s.Stopped || len(s.Fields) > 0) }
+	isChanged := func(s *step) bool { return s.Action != plan.Keep && (!s.Stopped || s.Starts || len(s.Fields) > 0) }
 	isRepeat := !slices.ContainsFunc(r.steps, isChanged)
 	isNeeded := map[*step]bool{}
 	for _, s := range slices.Backward(r.steps) {

@@ -40,7 +40,11 @@ func (d *Deployment) update(ctx context.Context, s *step) (progress.Change, erro
 	if err != nil {
 		return 0, err
 	}
-	return progress.Deployed, d.updateLatest(ctx, s, func(now swarm.Service) (*serviceUpdate, error) {
+	change := progress.Deployed
+	if s.Starts && !s.Restart && len(s.Fields) == 0 {
+		change = progress.Started
+	}
+	return change, d.updateLatest(ctx, s, func(now swarm.Service) (*serviceUpdate, error) {
 		if !isUnchanged(s.Old.Spec, now.Spec) {
 			return nil, errors.New("another client has changed it since the plan was made; deploy again")
 		}
@@ -128,6 +132,8 @@ func (d *Deployment) undo(ctx context.Context, s *step) (progress.Change, error)
 	switch {
 	case s.Action == plan.Create:
 		return d.remove(ctx, s)
+	case s.Starts && !s.Restart && len(s.Fields) == 0: // a start sets no previous spec, so a rollback would go too far
+		return d.stop(ctx, s)
 	case s.Job && s.Old.Spec.Labels[skeplabel.Schedule] == "":
 		d.printf("%s: stays, since a rollback would run its previous version again", s.Name)
 		s.status.State = progress.Done
@@ -176,6 +182,8 @@ type serviceUpdate struct {
 	login, rollback string
 	// restores is the number of the deploy in the history that has the spec, or else 0.
 	restores int
+	// keepsImage is set if new tasks get the image that the service has, whatever its name means now.
+	keepsImage bool
 }
 
 func (d *Deployment) createService(ctx context.Context, spec swarm.ServiceSpec, login string) (warnings []string, _ error) {
@@ -189,6 +197,9 @@ func (d *Deployment) createService(ctx context.Context, spec swarm.ServiceSpec, 
 func (d *Deployment) updateService(
 	ctx context.Context, id string, version swarm.Version, u *serviceUpdate,
 ) (warnings []string, _ error) {
+	if u.keepsImage {
+		return d.api.ChangeService(ctx, &skepclient.ServiceChange{ID: id, Version: version, Spec: u.spec, KeepImage: true})
+	}
 	if u.restores != 0 || stack.IsJob(u.spec) {
 		warnings, err := d.api.ChangeService(ctx, &skepclient.ServiceChange{
 			ID: id, Version: version, Spec: u.spec, Login: u.login, Rollback: u.rollback, ImageOfDeploy: u.restores, KeepRun: true,

@@ -43,6 +43,10 @@ type Config struct {
 	Build func(context.Context, *build.Build) error
 	// Prune removes the stack's objects that its files no longer have.
 	Prune bool
+	// Only has the services to release, by their names in the files. Empty means all.
+	Only []string
+	// NameIsArgument is described at plan.State.
+	NameIsArgument bool
 	// Rollback undoes the changes of services after a failure.
 	Rollback bool
 	// Unattended is set if no user approves the plan. Apply then goes on with a new plan; see [ErrPlanChanged].
@@ -77,7 +81,10 @@ func Prepare(ctx context.Context, cfg Config, project *composefile.Project) (*De
 	if err != nil {
 		return nil, err
 	}
-	d.project, d.stack, d.state = project, &stack.Stack{Name: project.Name}, &plan.State{Target: target}
+	target.Only = cfg.Only
+	d.project = project
+	d.stack = &stack.Stack{Name: project.Name}
+	d.state = &plan.State{Target: target, NameIsArgument: cfg.NameIsArgument}
 	if err := d.read(ctx, d.readHistory, d.readUser, d.readServices, d.readVolumes, d.readSELinux); err != nil {
 		return nil, err
 	}

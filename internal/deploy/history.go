@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/history"
@@ -128,9 +129,9 @@ func changesOf(p *plan.Plan) (changes []history.Change) {
 // orderOf returns history.End.Services. It leaves out the jobs that run once, and keeps the order that they imply.
 func orderOf(p *plan.Plan) map[string][]string {
 	order, beforeJob := map[string][]string{}, map[string][]string{}
-	for _, s := range p.Services {
+	for _, s := range inOrder(slices.Concat(p.Services, p.LeftOut)) {
 		var after []string
-		for _, name := range s.After {
+		for _, name := range s.Dependencies() {
 			if _, isRestored := order[name]; isRestored {
 				after = append(after, name)
 			}
@@ -146,6 +147,27 @@ func orderOf(p *plan.Plan) map[string][]string {
 		}
 	}
 	return order
+}
+
+// inOrder returns the services, each after those that it depends on. It ignores the dependency that closes a circle.
+func inOrder(services []*plan.Service) (sorted []*plan.Service) {
+	isVisited := map[string]bool{}
+	var visit func(name string)
+	visit = func(name string) {
+		i := slices.IndexFunc(services, func(s *plan.Service) bool { return s.Name == name })
+		if i < 0 || isVisited[name] {
+			return
+		}
+		isVisited[name] = true
+		for _, other := range services[i].Dependencies() {
+			visit(other)
+		}
+		sorted = append(sorted, services[i])
+	}
+	for _, s := range services {
+		visit(s.Name)
+	}
+	return sorted
 }
 
 // PrepareRollback is like Prepare, and plans the return of a stack to one of its deploys. The number 0 stands for
@@ -225,7 +247,7 @@ func (d *Deployment) awaitRestored(ctx context.Context, id string) error {
 	sendNothing := func(context.Context, *step) (progress.Change, error) { return progress.Deployed, nil }
 	for _, name := range slices.Sorted(maps.Keys(d.state.Deployed)) {
 		if spec := d.state.Deployed[name]; spec.Labels[skeplabel.OneOff] == "" {
-			s := &plan.Service{Name: name, Action: "restore", Spec: spec, Fields: []plan.Field{{Path: "snapshot " + id}}}
+			s := &plan.Service{Name: name, Action: history.RestoreAction, Spec: spec, Fields: []plan.Field{{Path: "snapshot " + id}}}
 			d.Plan.Services = append(d.Plan.Services, s)
 			r.steps = append(r.steps, &step{Service: s, change: sendNothing})
 		}
@@ -240,6 +262,10 @@ func (d *Deployment) awaitRestored(ctx context.Context, id string) error {
 		return fmt.Errorf("the stack %s is restored, but not ready: %w", d.stack.Name, err)
 	}
 	end(history.OK)
+	if stopped := stoppedAmong(d.Plan.Services); len(stopped) > 0 {
+		d.printf("The stack %s is restored. To start %s, run skep start --stack %[1]s.", d.stack.Name, words.List(stopped))
+		return nil
+	}
 	d.printf("The stack %s runs.", d.stack.Name)
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strconv"
@@ -14,12 +15,15 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/progress"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 const (
 	logLines   = 20
+	maxPorts   = 5
 	maxLog     = 256 << 10 // bytes
 	logTimeout = 15 * time.Second
 )
@@ -72,6 +76,60 @@ func (r *rollout) reportBystander(s *step) {
 	}
 	r.Broken = append(r.Broken, s.Name)
 	r.printf("Warning: %s is not ready (%s), but this deploy does not depend on it; see docker service ps %[1]s", s.Name, text)
+}
+
+// reportServing says after a failure how many tasks of each service serve, and with which version.
+func (r *rollout) reportServing(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	snapshots, err := r.poll(ctx)
+	if err != nil {
+		r.printf("Warning: cannot tell what serves now: %v", err)
+		return
+	}
+	r.printf("What serves now:")
+	for _, s := range r.steps {
+		if !s.Job {
+			r.printf("  %s: %s", s.Name, describeServing(s, snapshots[s.Name]))
+		}
+	}
+}
+
+func describeServing(s *step, snapshot progress.Snapshot) string {
+	current, outdated := snapshot.Serving()
+	switch {
+	case current+outdated == 0:
+		return "nothing"
+	case s.Action == plan.Keep, s.Action == plan.Update && !s.Restart:
+		return words.Count(current+outdated, "task")
+	case !s.sent: // the deploy has not got this far
+		current, outdated = 0, current+outdated
+	case snapshot.IsRolledBack():
+		current, outdated = outdated, current
+	}
+	var parts []string
+	if outdated > 0 {
+		parts = append(parts, words.Count(outdated, "task")+" of the earlier version")
+	}
+	if current > 0 {
+		parts = append(parts, words.Count(current, "task")+" of this deploy")
+	}
+	return words.List(parts)
+}
+
+// reportPorts names the ports that the files publish.
+func (d *Deployment) reportPorts() {
+	for _, s := range d.Plan.Services {
+		var ports []string
+		for _, p := range cmp.Or(s.Spec.EndpointSpec, &swarm.EndpointSpec{}).Ports {
+			if p.PublishedPort != 0 {
+				ports = append(ports, fmt.Sprintf("%d/%s", p.PublishedPort, cmp.Or(p.Protocol, "tcp")))
+			}
+		}
+		if len(ports) > 0 {
+			d.printf("%s is published on %s", s.Name, words.List(words.First(ports, maxPorts)))
+		}
+	}
 }
 
 func hasStarted(task *extension.Task) bool {

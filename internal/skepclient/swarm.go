@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/netreport"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
+	"github.com/skep/skep/internal/swarm/model/swarmstatus"
 	"github.com/skep/skep/internal/swarm/model/wire"
 	"github.com/skep/skep/internal/swarm/ops/notify/receiver"
 )
@@ -56,6 +57,18 @@ func (c *Client) Doctor(ctx context.Context) (doctorreport.Report, error) {
 		err = errors.New("the report has no nodes")
 	}
 	return report, err
+}
+
+// Status returns the answer of skep status.
+func (c *Client) Status(ctx context.Context) (*swarmstatus.Status, error) {
+	status, err := call[swarmstatus.Status](ctx, c, get(swarmstatus.Path, nil))
+	if err != nil {
+		return nil, err
+	}
+	if len(status.Nodes) == 0 { // any JSON object would pass as a status without faults
+		return nil, errors.New("the status has no nodes")
+	}
+	return &status, nil
 }
 
 // NetworkReport examines the networks of a node, or else those of the server. With mend, it also repairs them.

@@ -70,6 +70,16 @@ func (c *Client) StackVolumes(ctx context.Context, stack, node string, withUnuse
 	return call[[]volumestatus.StackVolume](ctx, c, get(volumestatus.StackVolumesPath(stack), query))
 }
 
+// StackData returns all data that a stack has on the nodes, also after its removal.
+func (c *Client) StackData(ctx context.Context, stack string) (volumestatus.StackData, error) {
+	return call[volumestatus.StackData](ctx, c, get(volumestatus.StackDataPath(stack), nil))
+}
+
+// DeleteStackData deletes volumes of a stack that has been removed, with their older copies.
+func (c *Client) DeleteStackData(ctx context.Context, stack string, volumes []string) error {
+	return c.do(ctx, request{method: http.MethodDelete, path: volumestatus.StackDataPath(stack), query: url.Values{"volume": volumes}})
+}
+
 // FailOverStack calls FailOver for all lost data of a stack. It returns the standbys that it has used, also beside an
 // error, which names the data that is still lost. If no data is lost, it returns neither; see LeaveHomes.
 func (c *Client) FailOverStack(ctx context.Context, stack string) (used []volumestatus.Standby, err error) {

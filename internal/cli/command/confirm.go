@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skep/skep/internal/cli/volumetext"
+	"github.com/skep/skep/internal/cli/screen"
 )
 
 var errDeclined = errors.New("canceled; nothing was changed")
@@ -42,8 +42,20 @@ func Confirm(cmd *cobra.Command, warning string) error {
 // AddYesFlag adds the flag with which [Confirm] does not ask.
 func AddYesFlag(cmd *cobra.Command) { cmd.Flags().BoolP("yes", "y", false, "do not ask") }
 
-// CanAsk reports whether the input is a terminal, and --yes is not set.
+// AddPlanFlags adds --yes and --dry-run to a command that loses data.
+func AddPlanFlags(cmd *cobra.Command) {
+	AddYesFlag(cmd)
+	cmd.Flags().Bool("dry-run", false, "only show the plan")
+}
+
+// IsDryRun reports whether --dry-run is set.
+func IsDryRun(cmd *cobra.Command) bool {
+	isSet, _ := cmd.Flags().GetBool("dry-run") // false if the command lacks the flag
+	return isSet
+}
+
+// CanAsk reports whether the input is a terminal, and neither --yes nor --dry-run is set.
 func CanAsk(cmd *cobra.Command) bool {
 	yes, _ := cmd.Flags().GetBool("yes") // false if the command lacks the flag
-	return !yes && volumetext.IsTerminal(cmd.InOrStdin())
+	return !yes && !IsDryRun(cmd) && screen.IsTerminal(cmd.InOrStdin())
 }

@@ -8,12 +8,12 @@ import (
 	"net/netip"
 	"regexp"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/lab"
 )
 
@@ -295,7 +295,7 @@ func exit(code int, err error) func(*cobra.Command) error {
 }
 
 func printMachines(out io.Writer, list []lab.Status) error {
-	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	table := screen.NewTable(out)
 	fmt.Fprintln(table, "MACHINE\tADDRESS\tSTATE\tDOCKERD\tMEMORY\tSOCKET")
 	for _, m := range list {
 		state, pid, memory := string(m.State), "-", "-"

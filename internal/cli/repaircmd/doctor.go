@@ -6,11 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -18,6 +17,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/screen"
+	"github.com/skep/skep/internal/cli/statustext"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/doctorreport"
 	"github.com/skep/skep/internal/swarm/model/finding"
@@ -52,7 +53,7 @@ what could not be checked, are listed too, but do not change the status.`,
 		if asJSON {
 			err = json.NewEncoder(cmd.OutOrStdout()).Encode(report)
 		} else {
-			err = printDiagnosis(cmd.OutOrStdout(), report)
+			err = printDiagnosis(screen.New(cmd.OutOrStdout()), report)
 		}
 		switch n := len(report.Findings); {
 		case err != nil || n == 0:
@@ -88,31 +89,65 @@ func examine(ctx context.Context, daemon *skepclient.Client) doctorreport.Report
 	}
 }
 
-func printDiagnosis(out io.Writer, r doctorreport.Report) error {
+// printDiagnosis prints the answer first: what is down, and the faults. Advice and tables follow.
+func printDiagnosis(s screen.Screen, r doctorreport.Report) error {
+	statustext.PrintOutages(s, r.Outages)
+	printFindings(s, s.Paint(screen.Red, "Faults:"), r.Findings)
+	if len(r.Findings) == 0 {
+		fmt.Fprintf(s, "%s\n\n", s.Paint(screen.Green, "No faults found."))
+	}
+	printFindings(s, s.Paint(screen.Yellow, "Not checked:"), r.Unchecked)
+	printFindings(s, "Advice:", r.Notes)
+	table := s.Table()
+	addNodes(s, table, r)
+	addSnapshots(table, r)
+	return table.Flush()
+}
+
+// printFindings wraps the causes. It leaves the lines of remedies whole, so that their commands can be copied.
+func printFindings(s screen.Screen, title string, all []finding.Finding) {
+	if len(all) == 0 {
+		return
+	}
+	fmt.Fprintln(s, title)
+	for _, f := range all {
+		if !f.Since.IsZero() && time.Since(f.Since) > time.Minute { // otherwise it may only be the first sight
+			f.Cause += f.Since.UTC().Format(" Since 2006-01-02 15:04 UTC.")
+		}
+		s.Paragraph("- ", strings.TrimSpace(f.Node+" "+string(f.Check))+": "+f.Cause)
+		for _, line := range f.RemedyLines() {
+			fmt.Fprintln(s, "  "+line)
+		}
+	}
+	fmt.Fprintln(s)
+}
+
+func addNodes(s screen.Screen, table *screen.Table, r doctorreport.Report) {
 	unchecked := map[string]bool{}
 	for _, f := range r.Unchecked {
 		unchecked[f.Node] = true
 	}
-	var text strings.Builder
-	table := tabwriter.NewWriter(&text, 0, 0, 3, ' ', 0)
 	if len(r.Nodes) > 0 {
-		fmt.Fprintln(table, "NODE\tROLE\tSKEP\tENGINE\tPATHS\tSTATE")
+		table.Row("NODE", "ROLE", "SKEP", "ENGINE", "PATHS", "STATE")
 	}
 	for _, n := range r.Nodes {
 		state := "ok"
 		switch {
 		case n.Faulty:
-			state = "faulty"
+			state = s.Paint(screen.Red, "faulty")
 		case !n.Examined:
-			state = "not checked"
+			state = s.Paint(screen.Yellow, "not checked")
 		case unchecked[n.Hostname]:
-			state = "partly checked"
+			state = s.Paint(screen.Yellow, "partly checked")
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\n",
-			n.Hostname, cmp.Or(n.Role, "-"), cmp.Or(n.Skep, "-"), cmp.Or(n.Engine, "-"), n.Paths, state)
+		table.Row(n.Hostname, cmp.Or(n.Role, "-"), cmp.Or(n.Skep, "-"), cmp.Or(n.Engine, "-"), strconv.Itoa(n.Paths), state)
 	}
+}
+
+func addSnapshots(table *screen.Table, r doctorreport.Report) {
 	if len(r.Snapshots) > 0 {
-		fmt.Fprintln(table, "\nSTACK\tLAST SNAPSHOT\tTESTED")
+		table.Row()
+		table.Row("STACK", "LAST SNAPSHOT", "TESTED")
 	}
 	for _, stack := range slices.Sorted(maps.Keys(r.Snapshots)) {
 		age := "none"
@@ -125,36 +160,14 @@ func printDiagnosis(out io.Writer, r doctorreport.Report) error {
 		} else if len(gaps) > 0 {
 			age += ", incomplete"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\n", stack, age, describeTest(r.Tests[stack]))
+		table.Row(stack, age, describeTest(r.Tests[stack]))
 	}
-	if err := table.Flush(); err != nil {
-		return err
-	}
-	section := func(title string, all []finding.Finding) {
-		if len(all) > 0 {
-			fmt.Fprintf(&text, "\n%s:\n", title)
-		}
-		for _, f := range all {
-			if !f.Since.IsZero() && time.Since(f.Since) > time.Minute { // otherwise it may only be the first sight
-				f.Cause += f.Since.UTC().Format(" Since 2006-01-02 15:04 UTC.")
-			}
-			fmt.Fprintf(&text, "- %s: %s\n  %s\n", strings.TrimSpace(f.Node+" "+string(f.Check)), f.Cause, f.Remedy)
-		}
-	}
-	section("Not checked", r.Unchecked)
-	section("Advice", r.Notes)
-	section("Faults", r.Findings)
-	if len(r.Findings) == 0 {
-		text.WriteString("\nNo faults found.\n")
-	}
-	_, err := io.WriteString(out, strings.TrimLeft(text.String(), "\n"))
-	return err
 }
 
 // describeTest says when a snapshot was last tested, and how long its restore took.
 func describeTest(test snapshot.Status) string {
 	switch {
-	case test.Error != "", !test.FailingSince.IsZero(): // turning tests off ends the fault, but is no pass
+	case test.HasFailedTest():
 		return "failed"
 	case test.Time.IsZero():
 		return "never"

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/netreport"
 )
@@ -69,7 +69,7 @@ func printReport(out io.Writer, r *netreport.Report) error {
 		fmt.Fprintf(out, ", last message from a manager %.1f s ago", r.Heard)
 	}
 	fmt.Fprint(out, "\n\n")
-	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	table := screen.NewTable(out)
 	fmt.Fprintln(table, "NETWORK\tHERE\tCONTAINERS\tSERVICES\tNODES\tSTATE")
 	for _, n := range r.Networks {
 		state := "ok"

@@ -7,12 +7,12 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
@@ -165,7 +165,7 @@ func printSnapshots(to io.Writer, all []snapshot.Summary, ownSwarm string) error
 	if slices.ContainsFunc(all, func(s snapshot.Summary) bool { return s.Swarm != cmp.Or(ownSwarm, all[0].Swarm) }) {
 		row = "%s\t%s\t%s\t%s\t%s\n"
 	}
-	table := tabwriter.NewWriter(to, 0, 0, 3, ' ', 0)
+	table := screen.NewTable(to)
 	fmt.Fprintf(table, row, "ID", "STACK", "TIME", "SIZE", "SWARM")
 	for _, s := range all {
 		size := volumetext.Size(s.Size)

@@ -8,12 +8,12 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/lib/restic"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
@@ -124,7 +124,7 @@ func (f *snapshotPruneFlags) printPlan(out io.Writer, c *catalog.Catalog, plan *
 			return fmt.Errorf("the repository has no snapshot of a stack %q", stack)
 		}
 	}
-	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	table := screen.NewTable(out)
 	fmt.Fprintln(table, "STACK\tSWARM\tNEWEST\tKEEP\tREMOVE")
 	for _, row := range rows {
 		fmt.Fprintf(table, "%s\t%.12s\t%s\t%d\t%d\n", words.Printable(row.stack), words.Printable(row.swarm),

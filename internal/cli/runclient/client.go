@@ -1,4 +1,4 @@
-// Package runclient is the client's side of skep run; see package oneoff.
+// Package runclient is the client's side of skep run and skep exec. Package oneoff describes the former.
 package runclient
 
 import (

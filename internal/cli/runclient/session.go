@@ -56,6 +56,28 @@ func (c *Client) attach(ctx context.Context, taskID string, tty bool) (*session,
 	if err != nil {
 		return nil, err
 	}
+	var resize resizeFunc
+	if tty {
+		resize = func(ctx context.Context, size client.ContainerResizeOptions) error {
+			_, err := c.Docker.ContainerResize(ctx, taskID, size)
+			return err
+		}
+	}
+	// A raw stream that breaks behind the manager can look like one that ends. This request takes the same way, and fails then.
+	watch := func(ctx context.Context) <-chan error {
+		return c.Docker.Streams.ContainerWait(ctx, taskID, client.ContainerWaitOptions{Condition: container.WaitConditionRemoved}).Error
+	}
+	return c.connect(ctx, stream.HijackedResponse, resize, watch)
+}
+
+// resizeFunc sets the size of the terminal at the other end of a stream.
+type resizeFunc func(context.Context, client.ContainerResizeOptions) error
+
+// connect connects the client's streams to a raw stream. resize is nil without a terminal. watch returns session.lost.
+func (c *Client) connect(
+	ctx context.Context, stream client.HijackedResponse, resize resizeFunc, watch func(context.Context) <-chan error,
+) (*session, error) {
+	tty := resize != nil
 	restore := func() {}
 	if tty {
 		state, err := term.MakeRaw(fd(c.In))
@@ -66,9 +88,7 @@ func (c *Client) attach(ctx context.Context, taskID string, tty bool) (*session,
 		restore = func() { _ = term.Restore(fd(c.In), state) } // fails if the terminal is gone
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	// A raw stream that breaks behind the manager can look like one that ends. This request takes the same way, and fails then.
-	wait := c.Docker.Streams.ContainerWait(ctx, taskID, client.ContainerWaitOptions{Condition: container.WaitConditionRemoved})
-	s := &session{output: make(chan error, 1), read: &meteredReader{Reader: stream.Reader}, lost: wait.Error}
+	s := &session{output: make(chan error, 1), read: &meteredReader{Reader: stream.Reader}, lost: watch(ctx)}
 	s.close = func() { cancel(); stream.Close(); restore() }
 	go func() {
 		_, _ = io.Copy(stream.Conn, c.In) // a command need not read all its input
@@ -79,7 +99,7 @@ func (c *Client) attach(ctx context.Context, taskID string, tty bool) (*session,
 			s.output <- demultiplex(c.Out, c.Err, s.read)
 			return
 		}
-		go c.followSize(ctx, taskID)
+		go c.followSize(ctx, resize)
 		_, err := io.Copy(c.Out, s.read)
 		s.output <- err
 	}()
@@ -87,7 +107,7 @@ func (c *Client) attach(ctx context.Context, taskID string, tty bool) (*session,
 }
 
 // followSize gives the container's terminal the size of the client's until ctx is canceled.
-func (c *Client) followSize(ctx context.Context, taskID string) {
+func (c *Client) followSize(ctx context.Context, resize resizeFunc) {
 	var current client.ContainerResizeOptions
 	for pause := firstResizeInterval; backoff.Sleep(ctx, pause) == nil; {
 		width, height, err := term.GetSize(fd(c.Out))
@@ -95,7 +115,7 @@ func (c *Client) followSize(ctx context.Context, taskID string) {
 		if err != nil || size == current {
 			continue
 		}
-		if _, err := c.Docker.ContainerResize(ctx, taskID, size); err == nil {
+		if resize(ctx, size) == nil {
 			current, pause = size, resizeInterval
 		}
 	}

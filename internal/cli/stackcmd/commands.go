@@ -6,7 +6,8 @@ import "github.com/spf13/cobra"
 // Commands returns the commands of this group.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
-		newDeployCommand(), newRunCommand(), newLogsCommand(),
+		newDeployCommand(), newStatusCommand(), newPSCommand(), newLogsCommand(), newRunCommand(), newExecCommand(),
+		newRestartCommand(), newStopCommand(), newStartCommand(), newDownCommand(),
 		newForwardCommand(), newHistoryCommand(), newRollbackCommand(),
 	}
 }

@@ -13,9 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/deploy"
 	"github.com/skep/skep/internal/deploy/build"
 	"github.com/skep/skep/internal/deploy/composefile"
+	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/docker/registrylogin"
 	"github.com/skep/skep/internal/skepclient"
 )
@@ -44,6 +46,7 @@ Without STACK, the stack has the name of the project.
 ` + command.APIHelp,
 		Example: `  skep deploy
   skep deploy -f compose.yaml -f production.yaml --rollback shop
+  skep deploy --only web,worker
   skep deploy --dry-run --json`,
 		RunE: f.run,
 	}
@@ -54,7 +57,10 @@ Without STACK, the stack has the name of the project.
 	flags.StringVar(&f.project.Directory, "project-directory", "",
 		"`DIRECTORY` to which paths are relative (default: that of the first file)")
 	flags.BoolVar(&f.config.Prune, "prune", false, "remove the stack's services, networks, secrets and configs that the files lack")
+	flags.StringSliceVar(&f.config.Only, "only", nil, "release only these `SERVICES`, such as web,worker; all others stay as they are")
 	flags.BoolVar(&f.config.Rollback, "rollback", false, "after a failure, roll back all services that this deploy has changed")
+	cmd.MarkFlagsMutuallyExclusive("only", "prune")
+	_ = cmd.RegisterFlagCompletionFunc("only", f.complete((*stackClient).serviceNames)) // fails only for an unknown flag
 	f.addPlanFlags(cmd)
 	return cmd
 }
@@ -79,10 +85,14 @@ func (f *deployFlags) check() error {
 	return nil
 }
 
-func (f *deployFlags) run(cmd *cobra.Command, _ []string) error {
+func (f *deployFlags) run(cmd *cobra.Command, args []string) error {
 	if err := f.check(); err != nil {
 		return err
 	}
+	if cmd.Flags().Changed("only") && len(f.config.Only) == 0 { // an unset variable must not release everything
+		return command.Usagef("--only needs the name of a service")
+	}
+	f.config.NameIsArgument = len(args) > 0
 	ctx, out := cmd.Context(), cmd.OutOrStdout()
 	// compose-go warns through this logger, such as of variables that are not set.
 	logrus.SetOutput(cmd.ErrOrStderr())
@@ -117,7 +127,7 @@ func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment) (err er
 	if d.Plan.Restores != 0 {
 		title += fmt.Sprintf(", back to deploy %d", d.Plan.Restores)
 	}
-	text := fmt.Sprintf("%s:\n%s", title, d.Plan)
+	text := fmt.Sprintf("%s:\n%s", title, paintPlan(screen.New(out), d.Plan.String()))
 	if !d.Plan.Changes {
 		text += "Nothing to change.\n"
 	}
@@ -143,10 +153,26 @@ func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment) (err er
 	case err != nil:
 	case len(d.Broken) > 0:
 		_, err = fmt.Fprintf(out, "The stack %s runs, except for %s.\n", d.Plan.Stack, strings.Join(d.Broken, ", "))
+	case len(d.Stopped()) > 0:
+		_, err = fmt.Fprintf(out, "The stack %s is deployed. Still stopped: %s.\n", d.Plan.Stack, strings.Join(d.Stopped(), ", "))
 	default:
 		_, err = fmt.Fprintf(out, "The stack %s runs.\n", d.Plan.Stack)
 	}
 	return err
+}
+
+// paintPlan colours the first word of each line of a plan that changes something, or warns.
+func paintPlan(s screen.Screen, text string) string {
+	colors := map[string]screen.Color{
+		string(plan.Create): screen.Green, string(plan.Update): screen.Yellow, string(plan.Retry): screen.Yellow,
+		string(plan.Remove): screen.Red, "WARNING": screen.Red,
+	}
+	var painted strings.Builder
+	for line := range strings.Lines(text) {
+		word, _, _ := strings.Cut(strings.TrimPrefix(line, "  "), " ")
+		painted.WriteString(strings.Replace(line, word, s.Paint(colors[word], word), 1))
+	}
+	return painted.String()
 }
 
 // configure completes the configuration of a deploy or a rollback.

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/deploy"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/history"
@@ -25,7 +25,7 @@ func newHistoryCommand() *cobra.Command {
 		Long: `List the last deploys of a stack.
 
 The managers keep the last five deploys, and the last five that have succeeded; skep rollback
-returns to one of those. Without STACK, the stack is that of the project in this directory.
+returns to one of those. The list also has the last failovers, moves and imports of the stack's data. Without STACK, the stack is that of the project in this directory.
 
 ` + command.APIHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,7 +44,7 @@ returns to one of those. Without STACK, the stack is that of the project in this
 				return err
 			case asJSON:
 				return command.PrintJSON(cmd, command.NonNil(h.Deploys))
-			case len(h.Deploys) == 0:
+			case len(h.Deploys)+len(h.Events) == 0:
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "The stack %s has no history yet: skep deploy begins it.\n", name)
 				return err
 			}
@@ -56,16 +56,22 @@ returns to one of those. Without STACK, the stack is that of the project in this
 	return cmd
 }
 
-// printHistory prints a line for each change of each deploy.
+// printHistory prints a line for each change of each deploy, and for each event.
 func printHistory(out io.Writer, h history.History, zone *time.Location) error {
-	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	table := screen.NewTable(out)
 	fmt.Fprintln(table, "DEPLOY\tTIME\tUSER\tOUTCOME\tCHANGES")
-	for _, d := range h.Deploys {
+	for entry := range h.Entries() {
+		when := entry.Time.In(zone).Format("2006-01-02 15:04 MST")
+		if entry.Event != nil {
+			fmt.Fprintf(table, "-\t%s\t-\t-\t%s\n", when, words.Printable(entry.Event.Text()))
+			continue
+		}
+		d := entry.Deploy
 		var changes []string
 		for _, line := range d.Lines() {
 			changes = append(changes, words.Printable(line))
 		}
-		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", d.Number, d.Time.In(zone).Format("2006-01-02 15:04 MST"),
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", d.Number, when,
 			words.Printable(d.User), d.Outcome, cmp.Or(strings.Join(changes, "\n\t\t\t\t"), "-"))
 	}
 	if previous := h.Previous(); previous != 0 {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
-	"github.com/skep/skep/internal/cli/volumetext"
+	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
@@ -75,7 +74,7 @@ func (f *logsFlags) run(cmd *cobra.Command, args []string) error {
 	defer lines.Close()
 	printer := &logPrinter{
 		out: bufio.NewWriter(cmd.OutOrStdout()), notices: cmd.ErrOrStderr(), timestamps: f.timestamps,
-		colored: !f.noColor && os.Getenv("NO_COLOR") == "" && volumetext.IsTerminal(cmd.OutOrStdout()),
+		colored: !f.noColor && screen.New(cmd.OutOrStdout()).Colored,
 	}
 	printer.expect(c, query)
 	if err := printer.printAll(lines); cmd.Context().Err() == nil {

@@ -1,27 +1,20 @@
 package stackcmd
 
 import (
-	"cmp"
-	"fmt"
-	"os"
-	"strings"
-
 	"github.com/mattn/go-shellwords"
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/runclient"
-	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
 )
 
 // runFlags are the flags of skep run.
 type runFlags struct {
 	stackFlags
+	processFlags
 	request    oneoff.Request
-	env        []string
 	entrypoint string
-	noTTY      bool
 }
 
 func newRunCommand() *cobra.Command {
@@ -43,38 +36,12 @@ be executed, and 127 if it was not found. Flags after SERVICE belong to the comm
   skep run web sh
   skep run db pg_dump -h db -U postgres -Fc >shop.dump`,
 		ValidArgsFunction: f.completeFirst((*stackClient).serviceNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			code, err := f.run(cmd, args)
-			if err != nil {
-				return runFailure(cmd, code, err)
-			}
-			if code != 0 {
-				return command.ExitError{Code: code}
-			}
-			return nil
-		},
 	}
-	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return runFailure(cmd, 0, err) })
 	f.add(cmd)
-	flags := cmd.Flags()
-	flags.SetInterspersed(false)
-	flags.StringArrayVarP(&f.env, "env", "e", nil, "set a variable: `NAME=VALUE`, or NAME for its value here")
-	flags.StringVar(&f.entrypoint, "entrypoint", "", "`COMMAND` that replaces the entrypoint; \"\" for none")
-	flags.StringVarP(&f.request.User, "user", "u", "", "`ACCOUNT` in the container, as a name or an ID")
-	flags.StringVarP(&f.request.WorkingDir, "workdir", "w", "", "working `DIRECTORY` of the command")
-	flags.BoolVarP(&f.noTTY, "no-tty", "T", false, "use pipes, even if input and output are a terminal")
-	// Users of docker run type these by habit. They describe what the command does anyway.
-	for name, letter := range map[string]string{"interactive": "i", "tty": "t", "rm": ""} {
-		flags.BoolP(name, letter, true, "has no effect")
-		_ = flags.MarkHidden(name) // fails only for an unknown flag
-	}
+	f.addProcessFlags(cmd, f.run)
+	cmd.Flags().StringVar(&f.entrypoint, "entrypoint", "", "`COMMAND` that replaces the entrypoint; \"\" for none")
+	addHabitFlag(cmd, "rm", "")
 	return cmd
-}
-
-// runFailure prints an error, and ends the program with code, or else with oneoff.ExitFailure.
-func runFailure(cmd *cobra.Command, code int, err error) error {
-	fmt.Fprintln(cmd.ErrOrStderr(), "skep: "+words.Printable(err.Error()))
-	return command.ExitError{Code: cmp.Or(code, oneoff.ExitFailure), Cause: err}
 }
 
 func (f *runFlags) run(cmd *cobra.Command, args []string) (code int, err error) {
@@ -101,17 +68,10 @@ func (f *runFlags) run(cmd *cobra.Command, args []string) (code int, err error) 
 }
 
 func (f *runFlags) completeRequest(cmd *cobra.Command, args []string) (err error) {
-	if len(args) > 0 && args[0] == "--" {
-		args = args[1:]
-	}
-	f.request.Cmd = args
-	for _, variable := range f.env {
-		if strings.Contains(variable, "=") {
-			f.request.Env = append(f.request.Env, variable)
-		} else if value, isSet := os.LookupEnv(variable); isSet {
-			f.request.Env = append(f.request.Env, variable+"="+value)
-		}
-	}
+	f.request.Cmd = withoutDashes(args)
+	f.request.Env = f.environment()
+	f.request.User = f.user
+	f.request.WorkingDir = f.workingDir
 	if f.request.Entrypoint, err = shellwords.Parse(f.entrypoint); err != nil {
 		return command.Usagef("--entrypoint: %w", err)
 	}

@@ -15,10 +15,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/deploy"
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // lookupTimeout limits the request for the list of services.
@@ -103,9 +105,7 @@ func (f *stackFlags) connect(cmd *cobra.Command) (*stackClient, error) {
 	hasFiles := len(f.project.Files) > 0
 	c.isNamed = c.stack != "" || hasFiles
 	if c.stack == "" || hasFiles {
-		f.project.Environ = os.Environ()
-		f.project.Stdin = cmd.InOrStdin()
-		project, err := composefile.ReadOutline(ctx, f.project)
+		project, err := f.readOutline(ctx, cmd)
 		if err != nil && hasFiles {
 			return nil, errors.Join(err, api.Close())
 		}
@@ -118,6 +118,42 @@ func (f *stackFlags) connect(cmd *cobra.Command) (*stackClient, error) {
 		c.projectErr = nil
 	}
 	return c, nil
+}
+
+func (f *stackFlags) readOutline(ctx context.Context, cmd *cobra.Command) (composefile.Outline, error) {
+	f.project.Environ = os.Environ()
+	f.project.Stdin = cmd.InOrStdin()
+	return composefile.ReadOutline(ctx, f.project)
+}
+
+// selection returns the services of one stack that names stand for. A name means a service if there is one, and otherwise a
+// whole stack. Without names, it means the command's stack.
+func (c *stackClient) selection(names []string) (deploy.Selection, error) {
+	if len(names) == 0 {
+		name, err := c.stackName(nil)
+		return deploy.Selection{Stack: name}, err
+	}
+	var in deploy.Selection
+	for _, name := range names {
+		service, err := c.service(name)
+		isStack := len(names) == 1 && slices.Contains(c.stackNames(), name) && (!c.isNamed || name == c.stack)
+		if err != nil && isStack {
+			return deploy.Selection{Stack: name}, nil
+		}
+		if err != nil {
+			return in, err
+		}
+		own := service.Spec.Labels[stack.Label]
+		switch {
+		case own == "":
+			return in, fmt.Errorf("service %s is in no stack; use docker service for it", name)
+		case c.isNamed && own != c.stack, in.Stack != "" && own != in.Stack:
+			return in, fmt.Errorf("service %s is in the stack %s, and the command works with one stack at a time", name, own)
+		}
+		in.Stack = own
+		in.Services = append(in.Services, service.Spec.Name)
+	}
+	return in, nil
 }
 
 // stackName returns the stack that args name, or else that of the command. The stack must have a service.
@@ -158,6 +194,16 @@ func (c *stackClient) service(name string) (swarm.Service, error) {
 		}
 	}
 	return swarm.Service{}, fmt.Errorf("there is no service %s at %s%s", name, c.Endpoint, choices(c.serviceNames()))
+}
+
+// servicesOf returns the selected services, sorted by name. It leaves out the jobs of skep run.
+func (c *stackClient) servicesOf(in deploy.Selection) []swarm.Service {
+	selected := slices.DeleteFunc(slices.Clone(c.services), func(s swarm.Service) bool {
+		isNamed := len(in.Services) == 0 || slices.Contains(in.Services, s.Spec.Name)
+		return s.Spec.Labels[stack.Label] != in.Stack || !isNamed || s.Spec.Labels[skeplabel.OneOff] != ""
+	})
+	slices.SortFunc(selected, func(a, b swarm.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
+	return selected
 }
 
 func (c *stackClient) stackNames() []string {

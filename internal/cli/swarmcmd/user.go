@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/access/users"
@@ -47,7 +47,7 @@ func newUserListCommand() *cobra.Command {
 }
 
 func printUsers(out io.Writer, all []users.Status, now time.Time) error {
-	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	table := screen.NewTable(out)
 	fmt.Fprintln(table, "NAME\tROLE\tSTACKS\tNETWORKS\tPORTS\tEXPIRES\tUID\tPROJECT MOUNTS")
 	list := func(items []string) string { return cmp.Or(strings.Join(items, ","), "-") }
 	for _, u := range all {

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
@@ -127,7 +128,7 @@ its name in the Compose file, or else by the service and the path that mount it.
 			defer f.Close()
 			in = f
 		}
-		if volumetext.IsTerminal(in) {
+		if screen.IsTerminal(in) {
 			return errors.New("the archive would come from the terminal: redirect it, or use --input")
 		}
 		return importTar(cmd.Context(), manager, stack, args, node, in, cmd.OutOrStdout())

@@ -216,10 +216,8 @@ func (m *volumeMove) placeOfCopy(ctx context.Context, name string, n volumestatu
 
 // nodeArgument returns a name of a node that is safe to paste into a shell. Workers choose their hostnames.
 func nodeArgument(n volumestatus.Node) string {
-	if strings.ContainsFunc(n.Hostname, func(r rune) bool { return !strings.ContainsRune(hostnameCharacters, r) }) {
+	if !words.IsSafeArgument(n.Hostname) {
 		return n.ID
 	}
 	return n.String()
 }
-
-const hostnameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"

@@ -7,11 +7,11 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/docker/go-units"
 
+	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -20,7 +20,7 @@ import (
 
 // PrintList prints a row for each copy, and then what needs the user's attention.
 func PrintList(out io.Writer, list []volumestatus.Volume, now time.Time) error {
-	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	table := screen.NewTable(out)
 	fmt.Fprintln(table, "NAME\tNODE\tSTATE\tSIZE\tUSED BY")
 	var notes []string
 	subjects := map[string][]string{} // the names of the volumes, by note

@@ -3,13 +3,11 @@ package volumetext
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"sync"
 	"time"
 
-	"golang.org/x/term"
-
+	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
@@ -32,13 +30,7 @@ type Progress struct {
 
 // NewProgress returns a Progress that prints to out.
 func NewProgress(out io.Writer) *Progress {
-	return &Progress{out: out, terminal: IsTerminal(out)}
-}
-
-// IsTerminal reports whether a reader or writer is a terminal.
-func IsTerminal(stream any) bool {
-	file, isFile := stream.(*os.File)
-	return isFile && term.IsTerminal(int(file.Fd()))
+	return &Progress{out: out, terminal: screen.IsTerminal(out)}
 }
 
 // Show prints the state of a move, if it has changed enough.

@@ -181,6 +181,28 @@ func (p *Project) discover(o Options) (*cli.ProjectOptions, error) {
 	return found, nil
 }
 
+// ExternalNames returns the names in the swarm of the project's external volumes, networks, secrets and configs.
+func (p *Project) ExternalNames() (names []string) {
+	add := func(name string, isExternal types.External) {
+		if isExternal {
+			names = append(names, name)
+		}
+	}
+	for _, v := range p.Volumes {
+		add(v.Name, v.External)
+	}
+	for _, n := range p.Networks {
+		add(n.Name, n.External)
+	}
+	for _, s := range p.Secrets {
+		add(s.Name, s.External)
+	}
+	for _, c := range p.Configs {
+		add(c.Name, c.External)
+	}
+	return names
+}
+
 // Has reports whether the files set the key at a path, such as services, web, dns.
 func (p *Project) Has(path ...string) bool { return depth(p.model, path) == len(path) }
 

@@ -14,8 +14,8 @@ import (
 // SettingsKey is the top-level key with skep's settings for the whole stack.
 const SettingsKey = "x-skep"
 
-// settingNames returns the keys below SettingsKey. Each stands for the service label skep.NAME.
-func settingNames() []string { return []string{"standby", "failover", "data", "snapshot"} }
+// SettingNames returns the keys below SettingsKey. Each stands for the service label skep.NAME.
+func SettingNames() []string { return []string{"standby", "failover", "data", "snapshot"} }
 
 // readSettings sets StackLabels. Compose ignores all keys that begin with x-, so nothing else finds a mistake in them.
 func (p *Project) readSettings() (err error) {
@@ -33,8 +33,8 @@ func (p *Project) readSettings() (err error) {
 		if skeplabel.IsAutomatic(label[skeplabel.Failover]) && settings["standby"] == nil {
 			problem = errors.New("an automatic failover needs a standby; add standby: 1m beside it")
 		}
-		if !slices.Contains(settingNames(), name) {
-			problem = errors.New("there is no such key; the nearest is " + words.Nearest(name, settingNames()))
+		if !slices.Contains(SettingNames(), name) {
+			problem = errors.New("there is no such key; the nearest is " + words.Nearest(name, SettingNames()))
 		}
 		if problem != nil {
 			err = errors.Join(err, p.Refusal(problem.Error(), SettingsKey, name))
@@ -66,7 +66,7 @@ func (p *Project) checkSettingsKey(d document, tree any, path ...string) (err er
 // as the x-step of an anchor, is the user's own.
 func meansSettings(key string, value any) bool {
 	key = strings.ToLower(key)
-	hasSetting := slices.ContainsFunc(settingNames(), func(name string) bool { return asMap(value)[name] != nil })
+	hasSetting := slices.ContainsFunc(SettingNames(), func(name string) bool { return asMap(value)[name] != nil })
 	isSimilar := hasSetting && strings.HasPrefix(key, "x-") && words.EditDistance(key, SettingsKey) <= 2
 	return isSimilar || strings.HasPrefix(key+".", SettingsKey+".")
 }

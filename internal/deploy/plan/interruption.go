@@ -34,6 +34,8 @@ func (p *planner) noteInterruptions() {
 			s.Interrupts = true
 			p.note("service %s is interrupted: %s", s.Name, text)
 		}
+		isScaledToZero := s.Spec.Mode.Replicated != nil && *cmp.Or(s.Spec.Mode.Replicated.Replicas, new(uint64(1))) == 0
+		s.StaysUp = !s.Interrupts && !isScaledToZero && p.runningReplicas(s.Old) > 0
 	}
 }
 

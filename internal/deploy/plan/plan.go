@@ -43,7 +43,9 @@ type Plan struct {
 	Contents []Content
 	// Services come after those that they depend on.
 	Services []*Service
-	Volumes  []Volume
+	// LeftOut has the deployed services of the files that --only leaves as they are. The release includes them.
+	LeftOut []*Service `json:",omitempty"`
+	Volumes []Volume
 	// Warnings say what may lose data or not work, and what mends that. Notes need no action.
 	Warnings, Notes []string
 }
@@ -91,6 +93,8 @@ type State struct {
 	Volumes map[string]Volume
 	// Homes is the managers' answer to [HomesRequest]. It is zero unless they choose homes.
 	Homes volumestatus.Homes
+	// NameIsArgument is set if the user has named the stack where docker compose up takes a service.
+	NameIsArgument bool
 	// History is nil if the swarm keeps none.
 	History *history.History
 }
@@ -118,6 +122,7 @@ func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
 	p.noteInterruptions()
 	p.checkSnapshots()
 	p.planBuilds()
+	p.planLeftOut()
 	p.planLeftovers()
 	p.checkRole()
 	p.checkName()
@@ -168,13 +173,21 @@ func (p *planner) existing(name string) *swarm.Service {
 
 func (p *planner) isOwn(labels map[string]string) bool { return labels[stack.Label] == p.Stack }
 
-// checkName points out skep deploy SERVICE, typed like docker compose up SERVICE.
+// checkName points out skep deploy SERVICE, typed like docker compose up SERVICE. It refuses that if a stack has the service.
 func (p *planner) checkName() {
 	if !p.want.NamedAfterService || len(p.have.Deployed) > 0 {
 		return
 	}
+	for _, s := range p.have.Services {
+		if other := s.Spec.Labels[stack.Label]; p.have.NameIsArgument && s.Spec.Name == stack.ServiceName(other, p.Stack) {
+			p.problems = nil // they follow from the name
+			p.refuse("%s is a service of the stack %s, but here it would name a second stack with all services of the files; "+
+				"to release that service, run skep deploy --only %[1]s %[2]s; for a second stack, run skep deploy --stack %[1]s", p.Stack, other)
+			return
+		}
+	}
 	const text = "%s is a service of the files, but here it names a new stack with all their services; " +
-		"to update that service, run skep deploy without it"
+		"to release only that service, use --only"
 	p.warn(text, p.Stack)
 	if len(p.problems) > 0 { // they may follow from it
 		p.refuse(text, p.Stack)
@@ -199,7 +212,7 @@ func (p *planner) planLeftovers() {
 	var remaining []swarm.Service
 	for _, s := range p.have.Services {
 		switch {
-		case !p.isOwn(s.Spec.Labels), p.planned(s.Spec.Name) != nil:
+		case !p.isOwn(s.Spec.Labels), p.planned(s.Spec.Name) != nil, p.leftOut(s.Spec.Name) != nil:
 			remaining = append(remaining, s)
 		case slices.Contains(p.want.Inactive, s.Spec.Name):
 			remaining = append(remaining, s)

@@ -34,14 +34,23 @@ type Service struct {
 	Restart bool
 	// Interrupts is set if the service does not answer for a part of the update. A note says why.
 	Interrupts bool `json:",omitempty"`
+	// StaysUp is set if the service runs, and some of its tasks answer during the whole update.
+	StaysUp bool `json:",omitempty"`
+	// Starts is set if a user has stopped the service, and the update ends that.
+	Starts bool `json:",omitempty"`
 	// Stopped is set if the tasks are replaced only because a replica has stopped.
 	Stopped bool     `json:",omitempty"`
 	Fields  []Field  `json:",omitempty"`
 	After   []string `json:",omitempty"`
+	// AfterLeftOut has the dependencies that --only leaves as they are.
+	AfterLeftOut []string `json:",omitempty"`
 	// Spec has the name of a secret or config that is yet to be created in place of its ID.
 	Spec swarm.ServiceSpec `json:"-"`
 	Old  *swarm.Service    `json:"-"` // nil if it does not exist
 }
+
+// Dependencies returns the names of all services that come before this one in a deploy of the whole stack.
+func (s *Service) Dependencies() []string { return slices.Concat(s.After, s.AfterLeftOut) }
 
 func (p *planner) planServices() {
 	wanted := map[string]*stack.Service{}
@@ -99,7 +108,7 @@ func (p *planner) warnOfMissedRestart(want *stack.Service, s *Service) {
 func (p *planner) planService(want *stack.Service) (*Service, error) {
 	s := &Service{
 		Name: want.Spec.Name, Action: Create, Job: stack.IsJob(want.Spec), Manual: want.Manual, After: want.After,
-		Spec: clone(want.Spec), Old: p.existing(want.Spec.Name),
+		AfterLeftOut: want.AfterLeftOut, Spec: clone(want.Spec), Old: p.existing(want.Spec.Name),
 	}
 	if s.Old != nil && !p.isOwn(s.Old.Spec.Labels) {
 		return s, fmt.Errorf("a service of this name exists, but not in the stack %s", p.Stack)
@@ -207,6 +216,10 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 	if err != nil {
 		return err
 	}
+	s.Starts = skeplabel.HasStop(s.Old.Spec.Labels) && !skeplabel.HasStop(s.Spec.Labels)
+	if s.Starts {
+		old = skeplabel.WithoutStop(old)
+	}
 	if reflect.TypeOf(old.GetMode()) != reflect.TypeOf(spec.GetMode()) {
 		return fmt.Errorf("its mode cannot be changed; remove it first: docker service rm %s", s.Name)
 	}
@@ -243,8 +256,11 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 	switch {
 	case skeplabel.IsHeld(old): // an earlier deploy has ended before it started the service
 		s.Action, s.Restart, s.Fields = Create, false, nil
-	case s.Manual:
+	case s.Manual, skeplabel.HasStop(s.Spec.Labels):
 		s.Restart = false
+	case s.Starts && !s.Job && hasStalled(s.Old, own): // a start alone leaves an update paused
+		s.Restart = true
+		s.Spec.TaskTemplate.ForceUpdate++
 	case p.have.LikeCompose && !s.Job && !s.Restart && needsStart(s, own):
 		s.Action, s.Restart, s.Stopped = Update, true, true
 		s.Spec.TaskTemplate.ForceUpdate++
@@ -257,6 +273,9 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 		s.Spec.Mode = s.Old.Spec.Mode // another number than the autoscaler's would count as scaling
 	case hasStalled(s.Old, own): // scaling leaves an update paused
 		s.Restart = !tasks.SameSpec(old, skeplabel.WithReplicas(spec, old.GetReplicated().GetReplicas()))
+	}
+	if s.Starts && s.Action != Create {
+		s.Action = Update
 	}
 	return validate.ServiceUpdate(old, spec)
 }

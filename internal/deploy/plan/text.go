@@ -8,6 +8,7 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -30,8 +31,8 @@ func (p *Plan) String() string {
 		}
 		line(kind, "%s", v)
 	}
-	for _, image := range p.Builds {
-		line("build", "image %s", image)
+	for _, images := range buildsBySource(p.Builds) {
+		line("build", "image %s%s", images[0], otherNames(images[1:]))
 	}
 	for _, n := range p.Networks {
 		if n.Action != Keep {
@@ -43,10 +44,20 @@ func (p *Plan) String() string {
 			line(string(c.Action), "%s %s", c.Kind, c.Name)
 		}
 	}
+	settings := p.sharedSettings()
+	if len(settings) > 0 {
+		line(string(Update), "x-skep")
+	}
+	for _, f := range settings {
+		f.Path = strings.TrimPrefix(f.Path, settingPrefix)
+		line("", "  %s", f)
+	}
 	for _, s := range p.Services {
 		line(string(s.Action), "%s", s.summary())
 		for _, f := range s.Fields {
-			line("", "  %s", f)
+			if !slices.Contains(settings, f) {
+				line("", "  %s", f)
+			}
 		}
 	}
 	for _, note := range p.Notes {
@@ -56,6 +67,44 @@ func (p *Plan) String() string {
 		line("WARNING", "%s", warning)
 	}
 	return text.String()
+}
+
+// buildsBySource groups the images of builds by their tags, which depend only on the source.
+func buildsBySource(images []string) (groups [][]string) {
+	for _, image := range images {
+		tag := image[strings.LastIndex(image, ":")+1:]
+		i := slices.IndexFunc(groups, func(group []string) bool { return strings.HasSuffix(group[0], ":"+tag) })
+		if i < 0 {
+			groups = append(groups, []string{image})
+		} else {
+			groups[i] = append(groups[i], strings.TrimSuffix(image, ":"+tag))
+		}
+	}
+	return groups
+}
+
+func otherNames(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return ", also as " + words.List(names)
+}
+
+// settingPrefix begins the path of each label that a key of x-skep stands for.
+const settingPrefix = "Labels.skep."
+
+// sharedSettings returns the changes of such labels that several services have, while no service has another change of them.
+func (p *Plan) sharedSettings() (settings []Field) {
+	for _, name := range composefile.SettingNames() {
+		var changes []Field
+		for _, s := range p.Services {
+			changes = append(changes, slices.DeleteFunc(slices.Clone(s.Fields), func(f Field) bool { return f.Path != settingPrefix+name })...)
+		}
+		if len(changes) > 1 && len(slices.Compact(changes)) == 1 {
+			settings = append(settings, changes[0])
+		}
+	}
+	return settings
 }
 
 // Title returns the name of the data, and what the files call it.
@@ -128,6 +177,10 @@ func (s *Service) summary() string {
 		return name
 	case s.Job && s.Restart:
 		return name + ": runs again"
+	case s.Starts && !s.Job:
+		return name + ": was stopped, and starts"
+	case s.Starts && s.Spec.Labels[skeplabel.Schedule] != "":
+		return name + ": was stopped, and runs by its schedule again"
 	case s.Job && s.Spec.Labels[skeplabel.Schedule] != "":
 		return name + ": from its next run on"
 	case s.Job:
@@ -136,8 +189,12 @@ func (s *Service) summary() string {
 		return name + ": its paused update is resumed"
 	case s.Stopped:
 		return name + ": restarts, because a replica has stopped"
+	case s.Restart && s.StaysUp:
+		return name + ": restarts, without downtime"
 	case s.Restart:
 		return name + ": restarts"
+	case skeplabel.HasStop(s.Spec.Labels):
+		return name + ": is stopped"
 	case s.changes("Placement.Constraints"):
 		return name + ": tasks on nodes that no longer suit it are stopped and move, with volumes that they write to"
 	}

@@ -67,6 +67,8 @@ const (
 	Unchanged Change = iota
 	Deployed
 	RolledBack
+	// Started is the start of a service that a user had stopped. It begins no update, so an earlier one does not count.
+	Started
 )
 
 // Snapshot is a service with its tasks.
@@ -118,8 +120,14 @@ func NewTracker(change Change, before []extension.Task) *Tracker {
 
 // Observe returns the status of the service.
 func (t *Tracker) Observe(s Snapshot, now time.Time) Status {
+	if skeplabel.HasStop(s.Service.Spec.Labels) {
+		return statusOfStop(s)
+	}
 	if s.Service.Spec.Labels[skeplabel.Schedule] != "" {
 		return Status{State: Done, Text: "scheduled"}
+	}
+	if t.change == Started {
+		s = s.withoutUpdate()
 	}
 	t.countFailures(s)
 	c := t.count(s, now)
@@ -143,7 +151,7 @@ func (t *Tracker) Observe(s Snapshot, now time.Time) Status {
 		status.State = Done
 	case isReady:
 		status.State = Ready
-	case isUpdating && c.cause == "":
+	case isUpdating && c.cause == "" && c.outdated == 0:
 		status.Text += ", updating"
 	}
 	if status.State == Done {
@@ -225,6 +233,7 @@ func (t *Tracker) failure(s Snapshot, c counts, now time.Time) string {
 type counts struct {
 	wanted, ready, complete int
 	outdated                int             // tasks of an earlier version that are to keep running
+	oldServing              int             // those of them that run
 	paused                  int             // like outdated, but on paused nodes, where an update does not replace them
 	stopping                int             // tasks that are to stop, but still run
 	cause                   string          // why a replica is not ready
@@ -254,6 +263,9 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 		case !isCurrent(s, task):
 			if IsLive(task) && s.Service.JobStatus == nil {
 				c.outdated++
+			}
+			if IsLive(task) && task.Status.State == swarm.TaskStateRunning {
+				c.oldServing++
 			}
 		case IsLive(task), endedItself(task) && (!isKnown || !IsLive(known)):
 			newest[replica] = task
@@ -298,7 +310,7 @@ func (c counts) text(isJob bool) string {
 		text = fmt.Sprintf("%d/%d complete", c.complete, c.wanted)
 	}
 	if c.outdated > 0 {
-		text += fmt.Sprintf(", %d with an earlier version", c.outdated)
+		text = fmt.Sprintf("%d serving, %d of %d updated", c.ready+c.oldServing, c.ready, c.wanted)
 	}
 	if c.paused > 0 {
 		text += fmt.Sprintf(", warning: %d on paused nodes keep an earlier version", c.paused)

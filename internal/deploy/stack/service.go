@@ -22,6 +22,8 @@ import (
 
 // workload is a service or a job of the project, while it is translated.
 type workload struct {
+	// partOf is the name of its service if it is a job of pre_start.
+	partOf string
 	*translator
 	types.ServiceConfig
 	path     []string // of its keys in the files

@@ -37,6 +37,8 @@ type Stack struct {
 	Contents []Content
 	Volumes  []Volume
 	Builds   []*build.Build
+	// LeftOut has the services that Target.Only does not name. The lists above lack what only they use.
+	LeftOut []*Service `json:",omitempty"`
 	// Inactive has the names of the services of other profiles.
 	Inactive []string
 	// NamedAfterService is set if the user has given the name of one of the services as that of the stack.
@@ -54,6 +56,8 @@ type Service struct {
 	Binds []volumestatus.Bind
 	// After has the names of the services that are deployed first.
 	After []string
+	// AfterLeftOut has the entries that After lacks because of Target.Only.
+	AfterLeftOut []string `json:",omitempty"`
 	// RestartsWith has those of them with restart: true in depends_on.
 	RestartsWith []string `json:",omitempty"`
 	// Built is set if the image comes from one of the stack's builds.
@@ -109,6 +113,8 @@ type Target struct {
 	Tracked map[projectpath.Key]bool
 	// MovedFrom has the recorded path of each directory in Here that was moved there, by its present path.
 	MovedFrom map[string]string
+	// Only has the names in the files of the services to deploy. Empty means all.
+	Only []string
 	// GitError is set if the project is in a repository that Git cannot read.
 	GitError error
 }
@@ -157,9 +163,12 @@ func New(project *composefile.Project, target Target) (*Stack, error) {
 	for _, w := range all {
 		w.addBuild()
 	}
+	if err := t.checkOnly(all); err != nil {
+		return nil, err
+	}
 	for _, w := range all {
 		w.checkBases()
-		t.stack.Services = append(t.stack.Services, w.service())
+		t.addService(w)
 	}
 	inactive := slices.AppendSeq(project.DisabledServiceNames(), maps.Keys(project.DisabledJobs))
 	for _, name := range slices.Sorted(slices.Values(inactive)) {
@@ -170,6 +179,7 @@ func New(project *composefile.Project, target Target) (*Stack, error) {
 	t.stack.Networks = sortedValues(t.networks)
 	t.stack.Contents = sortedValues(t.contents)
 	t.stack.Volumes = sortedValues(t.volumes)
+	t.stack.dropLeftOut()
 	return t.stack, errors.Join(t.refusals...)
 }
 
@@ -229,6 +239,7 @@ func (t *translator) workloads() []*workload {
 		config := t.project.Services[name]
 		w := &workload{translator: t, ServiceConfig: config, path: []string{"services", name}}
 		for _, job := range w.preStartJobs() {
+			job.partOf = name
 			add(job)
 		}
 		add(w)

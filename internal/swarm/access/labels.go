@@ -25,6 +25,7 @@ var deployerLabels = map[labelOn]bool{
 	{skeplabel.Schedule, skeplabel.OnService}:     true,
 	{skeplabel.After, skeplabel.OnService}:        true, // with services of the user
 	{skeplabel.Autoscale, skeplabel.OnService}:    true,
+	{skeplabel.Stop, skeplabel.OnService}:         true,
 	{skeplabel.Rebalance, skeplabel.OnService}:    true,
 	{skeplabel.Drain, skeplabel.OnService}:        true,
 	{skeplabel.VolumePolicy, skeplabel.OnService}: true,

@@ -129,6 +129,10 @@ func increment(counts *map[string]int, reason extension.Reason) {
 
 // finish computes what depends on all tasks of the service.
 func (c *serviceCounter) finish(v *store.View, id string, since time.Time) {
+	if skeplabel.IsStopped(c.service) { // it lacks nothing, so it must cause no alert
+		c.ServiceCounts = ServiceCounts{Name: c.Name, Running: c.Running}
+		return
+	}
 	replicas := int(c.service.GetSpec().GetReplicated().GetReplicas())
 	var completed, failed int
 	if c.ended && (c.job || c.global || c.active < replicas) {

@@ -18,6 +18,8 @@ import (
 type Volume struct {
 	Name, Driver    string
 	Options, Labels map[string]string
+	// NodeID is empty unless an engine has the volume.
+	NodeID string
 }
 
 // judge returns an error if the user may not have a service with this spec. It also returns the IDs of the spec's

@@ -120,7 +120,16 @@ func (h *stackHistory) summary() history.History {
 }
 
 func (h *stackHistory) list(w http.ResponseWriter, _ *http.Request) error {
-	return dockerapi.WriteJSON(w, http.StatusOK, h.summary())
+	filters := &swarmv1.ListResourcesRequest_Filters{Names: []string{history.EventsName(h.stack)}}
+	found, err := h.control.ListResources(h.ctx, &swarmv1.ListResourcesRequest{Filters: filters})
+	if err != nil {
+		return err
+	}
+	all := h.summary()
+	for _, resource := range found.GetResources() {
+		all.Events = history.EventsOf(resource)
+	}
+	return dockerapi.WriteJSON(w, http.StatusOK, all)
 }
 
 // begin records an unfinished deploy.

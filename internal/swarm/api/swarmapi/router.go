@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/drainstatus"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
+	"github.com/skep/skep/internal/swarm/model/swarmstatus"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/swarm/model/wire"
 	"github.com/skep/skep/internal/swarm/ops/notify/receiver"
@@ -41,7 +42,7 @@ func Owns(path string) bool {
 		return true
 	}
 	if strings.HasPrefix(path+"/", users.Path+"/") || strings.HasPrefix(path+"/", drainstatus.Path+"/") ||
-		strings.HasPrefix(path, history.StacksPath+"/") || path == volumestatus.FindPath {
+		strings.HasPrefix(path, history.StacksPath+"/") || path == volumestatus.FindPath || path == swarmstatus.Path {
 		return true
 	}
 	return path == wire.WatchPath || path == wire.LogsPath || path == wire.ImageCheckPath || strings.HasPrefix(path+"/", snapshot.Path+"/") ||

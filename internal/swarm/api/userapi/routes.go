@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
+	"github.com/skep/skep/internal/swarm/model/swarmstatus"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/swarm/model/wire"
 )
@@ -62,8 +63,10 @@ func (a *API) allowedRoutes() []route {
 	allow(deployer, a.pass, get, deploys+"/{id}")
 	allow(deployer, a.pass, post, deploys, deploys+"/{id}", queue)
 	allow(deployer, a.pass, put, queue+"/{id}")
+	allow(deployer, a.pass, get, volumestatus.StackDataPath("{name}"))
+	allow(deployer, a.pass, remove, volumestatus.StackDataPath("{name}"))
 	allow(deployer, a.pass, remove, queue+"/{id}")
-	allow(viewer, a.pass, get, snapshot.Path)
+	allow(viewer, a.pass, get, snapshot.Path, swarmstatus.Path)
 	allow(deployer, a.pass, post, snapshot.ListPath, snapshot.CreatePath, snapshot.RestorePath, snapshot.ExportPath)
 	allow(deployer, a.runOneOff, post, "/services/{name}"+oneoff.RunSuffix, "/services/{name}"+oneoff.StartSuffix)
 

@@ -8,13 +8,10 @@ import (
 	"github.com/skep/skep/internal/swarm/model/history"
 )
 
-// removeHistory removes the recorded deploys of a stack if it has no service. Each has a transaction of its own:
-// together, they may be too large for one.
+// removeHistory removes the recorded deploys and the events of a stack if it has no service. Each record has a transaction
+// of its own: together, they may be too large for one.
 func (s *Server) removeHistory(ctx context.Context, stack string) {
-	for record := range s.store.View().Resources.ByKind(history.Kind) {
-		if record.GetAnnotations().GetLabels()[swarmv1.LabelStack] != stack {
-			continue
-		}
+	for _, record := range historyOf(s.store.View(), stack) {
 		hasEnded := false
 		err := s.update(ctx, func(tx *store.Tx) error {
 			hasEnded = !hasService(tx.View, stack)
@@ -31,6 +28,18 @@ func (s *Server) removeHistory(ctx context.Context, stack string) {
 			return
 		}
 	}
+}
+
+func historyOf(view *store.View, stack string) (all []*swarmv1.Resource) {
+	for record := range view.Resources.ByKind(history.Kind) {
+		if record.GetAnnotations().GetLabels()[swarmv1.LabelStack] == stack {
+			all = append(all, record)
+		}
+	}
+	if events := view.Resources.ByName(history.EventsName(stack)); events != nil {
+		all = append(all, events)
+	}
+	return all
 }
 
 func hasService(view *store.View, stack string) bool {

@@ -6,6 +6,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -55,6 +56,9 @@ func statusOf(view *store.View, id string, unreachable map[serviceRun]uint64) *s
 	status.RunningTasks = counts.Running - unreachable[serviceRun{id, iteration}]
 	if tasks.IsJob(service) {
 		status.CompletedTasks = counts.Complete
+	}
+	if skeplabel.IsStopped(service) {
+		return status
 	}
 	switch mode := service.GetSpec().GetMode().(type) {
 	case *swarmv1.ServiceSpec_Replicated:

@@ -134,7 +134,8 @@ func nextJobStatus(
 		}
 	}
 	schedule := func(s *swarmv1.ServiceSpec) string { return s.GetAnnotations().GetLabels()[skeplabel.Schedule] }
-	if schedule(spec) != schedule(job.GetSpec()) {
+	isStarted := skeplabel.IsStopped(job) && !skeplabel.HasStop(spec.GetAnnotations().GetLabels())
+	if schedule(spec) != schedule(job.GetSpec()) || isStarted && schedule(spec) != "" { // runs that a stop has held are not made up
 		status = swarmv1.Shallow(cmp.Or(status, &swarmv1.JobStatus{}))
 		status.ScheduleChangedAt = timestamppb.Now()
 	}
@@ -144,6 +145,9 @@ func nextJobStatus(
 // runsAgain reports whether an update with a new spec runs a job again. One with a schedule waits for its
 // time, unless it is forced. A rollback, or a client that resets the counter, does not force it.
 func runsAgain(view *store.View, job *swarmv1.Service, spec *swarmv1.ServiceSpec, isRollback bool) bool {
+	if skeplabel.HasStop(spec.GetAnnotations().GetLabels()) && tasks.SameRun(job.GetSpec(), spec) {
+		return false
+	}
 	if skeplabel.ScheduleOf(spec) != nil {
 		return !isRollback && spec.GetTask().GetForceUpdate() > job.GetSpec().GetTask().GetForceUpdate()
 	}
@@ -177,7 +181,8 @@ func (s *Server) replaceSpec(tx *store.Tx, service *swarmv1.Service, spec *swarm
 	old, state := service.GetSpec(), service.GetUpdateStatus().GetState()
 	same := tasks.SameSpec(spec, old)
 	inProgress := state == swarmv1.UpdateStatus_UPDATING || state == swarmv1.UpdateStatus_ROLLBACK_STARTED
-	keepsUpdate := leavesUpdateAlone(view, service, spec, requested)
+	onlyStopsOrStarts := !same && tasks.SameSpec(skeplabel.WithoutStop(spec), skeplabel.WithoutStop(old))
+	keepsUpdate := onlyStopsOrStarts || leavesUpdateAlone(view, service, spec, requested)
 	stillFails := !tasks.ReplacesTasks(old, spec) && hasFailedEverywhere(view, service)
 	if !same && !keepsUpdate {
 		setPrevious(view, service, service)

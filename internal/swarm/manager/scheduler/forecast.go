@@ -70,7 +70,7 @@ func (s *Scheduler) Forecast(view *store.View, now time.Time) []*forecast.Stack 
 		answer = byTitle[answer.Title()]
 		answer.AsksForFailover = answer.AsksForFailover || datagroup.FailsOver(service)
 		answerOf[service] = answer
-		if tasks.IsJob(service) {
+		if tasks.IsJob(service) || skeplabel.IsStopped(service) {
 			f.jobs = append(f.jobs, service)
 		}
 	}
@@ -123,7 +123,7 @@ type forecaster struct {
 	images      Images // may be nil
 	takeovers   failover.Takeovers
 	arrivals    []*datagroup.Claim
-	jobs        []*swarmv1.Service
+	jobs        []*swarmv1.Service // and the services that are stopped
 	unreachable []string
 	holders     map[*swarmv1.Service][]string // the results of images
 }
@@ -285,7 +285,7 @@ func (l nodeLoss) ofGlobals(there []*swarmv1.Task) (all []*verdict) {
 }
 
 // ofJob returns nil unless the next run of a job would need the lost machine. A job without a schedule has its next run if a
-// failover undoes its work, so only its image counts.
+// failover undoes its work, so only its image counts. For a service that is stopped, the next run is its start.
 func (l nodeLoss) ofJob(job *swarmv1.Service) *verdict {
 	if slices.Contains(l.holdersOf(job), l.node.GetId()) {
 		if o := l.lackOfImage(job); o != nil {
@@ -293,7 +293,8 @@ func (l nodeLoss) ofJob(job *swarmv1.Service) *verdict {
 		}
 	}
 	view := l.round.view
-	if skeplabel.ScheduleOf(job.GetSpec()) == nil || tasks.IsGlobal(job) || !tasks.NodeSuits(l.node, job) {
+	runsOnce := tasks.IsJob(job) && skeplabel.ScheduleOf(job.GetSpec()) == nil
+	if runsOnce || tasks.IsGlobal(job) || !tasks.NodeSuits(l.node, job) {
 		return nil
 	}
 	t := datagroup.NextTask(view, job, localvolume.FirstSlot(job))

@@ -108,6 +108,8 @@ func reasonOf(view *store.View, s *swarmv1.Service, isNew bool) extension.Wait {
 		case isReplacement && (before == nil || tasks.IsJob(before)):
 		case before == nil:
 			return extension.ServiceWait("service %s, which does not exist", name)
+		case skeplabel.IsStopped(before) && !(tasks.IsJob(before) && IsComplete(view, before)):
+			return extension.ServiceWait("service %s, which is stopped; skep start starts it", fullName)
 		case tasks.IsJob(before):
 			if tasks.JobFailed(before, view.Tasks.ByService(before.GetId())) {
 				return extension.ServiceWait("job %s to complete, but its last run has failed", fullName)

@@ -13,6 +13,8 @@ const Path = "/skep/doctor"
 type Report struct {
 	// Findings are faults, and Notes advice. Unchecked says what could not be examined, and why.
 	Findings, Notes, Unchecked []finding.Finding
+	// Outages are the answer that comes first. Each also has a fault, unless its tasks are starting.
+	Outages []Outage `json:",omitempty"`
 	// Swarm is set if the report is about the whole swarm, and not only about one node.
 	Swarm bool
 	Nodes []NodeSummary

@@ -38,6 +38,8 @@ type Capabilities struct {
 	History bool
 	// Held is set if the node, as the leader, supports skeplabel.HeldLabel. Other leaders would start the service.
 	Held bool
+	// Stop is set if the node, as the leader, supports the service label skep.stop. Other leaders would run the service.
+	Stop bool
 	// StackData is set if the node moves directories and, as the leader, keeps the data of a stack together.
 	StackData bool
 	// Leases is set if the node supports the service label skep.failover.
@@ -117,6 +119,8 @@ func (c *Capabilities) decode(kind, name string) {
 		c.OneOffs = true
 	case kind == pluginServiceLabel && name == skeplabel.HeldLabel:
 		c.Held = true
+	case kind == pluginServiceLabel && name == skeplabel.Stop:
+		c.Stop = true
 	case kind == pluginServiceLabel && name == skeplabel.Data:
 		c.StackData = true
 	case kind == pluginServiceLabel && name == skeplabel.Failover:
@@ -164,6 +168,7 @@ func (c Capabilities) Plugins() []*swarmv1.PluginDescription {
 	add(c.Compose, pluginServiceLabel, skeplabel.Compose)
 	add(c.OneOffs, pluginServiceLabel, skeplabel.OneOff)
 	add(c.Held, pluginServiceLabel, skeplabel.HeldLabel)
+	add(c.Stop, pluginServiceLabel, skeplabel.Stop)
 	add(c.StackData, pluginServiceLabel, skeplabel.Data)
 	add(c.Leases, pluginServiceLabel, skeplabel.Failover)
 	add(c.Socket, pluginTaskSocket, skeplabel.SocketCluster)

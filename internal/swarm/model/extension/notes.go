@@ -34,6 +34,9 @@ type TaskNotes struct {
 	StoppedAt time.Time
 	// StopDeferred is set if the task got the desired state SHUTDOWN only because its node is down; see [StopDeferred].
 	StopDeferred bool
+	// StoppedByUser is set if the task was still meant to run when a user stopped its service. The start of the service
+	// replaces it, whatever the restart policy says.
+	StoppedByUser bool
 	// Unstarted is set if a successor was stopped before it was allowed to start.
 	Unstarted bool
 	// NewContent is set if a config or secret got new data before the task ran. It may have either data.
@@ -105,6 +108,7 @@ const (
 	indexSucceeds     = "skep.succeeds"
 	indexStoppedAt    = "skep.stopped"
 	indexStopDeferred = "skep.deferred"
+	indexUserStop     = "skep.user-stop"
 	indexUnstarted    = "skep.unstarted"
 	indexNewContent   = "skep.content"
 	indexUpdateFailed = "skep.update"
@@ -162,6 +166,8 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 		n.StoppedAt, _ = time.Parse(time.RFC3339Nano, e.GetVal())
 	case indexStopDeferred:
 		n.StopDeferred = true
+	case indexUserStop:
+		n.StoppedByUser = true
 	case indexUnstarted:
 		n.Unstarted = true
 	case indexNewContent:
@@ -220,6 +226,7 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 		add(true, indexStoppedAt, n.StoppedAt.UTC().Format(time.RFC3339Nano))
 	}
 	add(n.StopDeferred, indexStopDeferred, "yes")
+	add(n.StoppedByUser, indexUserStop, "yes")
 	add(n.Unstarted, indexUnstarted, "yes")
 	add(n.NewContent, indexNewContent, "yes")
 	add(n.MustGetReady, indexMustGetReady, "yes")

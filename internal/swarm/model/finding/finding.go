@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"log/slog"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -44,6 +45,15 @@ type Finding struct {
 func (f Finding) Key() string {
 	return strings.Join([]string{string(f.Check), f.Node, f.Peer, f.Subject}, "/")
 }
+
+// RemedyLines returns Remedy with each of its sentences and alternatives on a line of its own.
+func (f Finding) RemedyLines() []string {
+	text := strings.ReplaceAll(f.Remedy, "; or ", "\nOr ")
+	text = sentenceEnd.ReplaceAllString(text, ".\n$1")
+	return slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return line == "" })
+}
+
+var sentenceEnd = regexp.MustCompile(`\. ([A-Z])`)
 
 // KeepStarts sets Since in the current findings. One that goes on keeps its start, since the record of that may be
 // pruned meanwhile. A new one without a start begins now.

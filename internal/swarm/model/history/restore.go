@@ -25,12 +25,13 @@ type Present struct {
 }
 
 // Restore returns the spec that a service gets in any kind of rollback. That is a copy of the recorded one, except that
-// a rollback changes neither the place of data nor its protection.
+// a rollback changes neither the place of data nor its protection, and never stops a service.
 func (p Present) Restore(recorded *swarmv1.ServiceSpec) *swarmv1.ServiceSpec {
 	s := swarmv1.Shallow(cmp.Or(p.Service, &swarmv1.Service{}))
 	s.Spec = proto.CloneOf(recorded)
 	s.Spec.Annotations.Labels = map[string]string{}
 	maps.Copy(labelsOf(s), recorded.GetAnnotations().GetLabels())
+	delete(labelsOf(s), skeplabel.Stop) // a stop is no part of a release
 	if p.Service != nil {
 		p.keepPaths(s, p.Service)
 		keepProtection(s, p.Service)

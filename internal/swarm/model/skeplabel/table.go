@@ -34,6 +34,7 @@ const (
 	Run          = "skep.run"
 	Schedule     = "skep.schedule"
 	Socket       = "skep.socket"
+	Stop         = "skep.stop"
 	Strategy     = "skep.strategy"
 	Takeover     = "skep.takeover"
 	ImageNotice  = "skep.image-notice"
@@ -106,6 +107,9 @@ var table = []Label{
 	{After, OnService, "services, such as `db,cache`",
 		"[for which services](../applications/jobs.md#start-order) its tasks wait",
 		checkBy(parseAfter, nil)},
+	{Stop, OnService, "`true`, `false`",
+		"the service [runs no task](../applications/stacks.md#stop-and-start), and keeps its settings and its data. `skep stop` sets it",
+		checkBy(oneOf("true", "false"), nil)},
 	{Autoscale, OnService, "a range and a target, such as `2-10 cpu=70%`",
 		"[how many replicas](../applications/services.md#replicas-that-follow-the-load) it has",
 		checkBy(parseAutoscale, checkAutoscale)},

@@ -179,6 +179,15 @@ func (s *Settings) testOf(r Record, stack string) Status {
 	return test
 }
 
+// overdue is how long after its time scheduled work counts as missed, although it has not failed.
+const overdue = 3 * time.Hour
+
+// IsLate reports whether scheduled work counts as missed.
+func (s Status) IsLate(now time.Time) bool { return !s.Due.IsZero() && now.Sub(s.Due) > overdue }
+
+// HasFailedTest reports whether the status of a test is that of a failure. Turning tests off ends the fault, but is no pass.
+func (s Status) HasFailedTest() bool { return s.Error != "" || !s.FailingSince.IsZero() }
+
 // postponedBy returns a status that is not due while some work is in progress.
 func (s Status) postponedBy(work Status) Status {
 	if end := work.Working.Add(HeartbeatTimeout); !s.Due.IsZero() && end.After(s.Due) {

@@ -94,7 +94,7 @@ func (d *diagnosis) coverDisks(m Member) {
 	areAllWell := m.isSettled()
 	for i, disk := range m.Facts.Disks {
 		isPosted := i == 0 && m.hasPosted(finding.Disk)
-		isWell := disk.Error == "" && disk.Used < nearlyFull && disk.InodesUsed < full && !isPosted
+		isWell := disk.Error == "" && disk.Used < NearlyFull && disk.InodesUsed < full && !isPosted
 		c.Record(diskScope(m.Hostname, disk), isWell)
 		areAllWell = areAllWell && isWell
 	}

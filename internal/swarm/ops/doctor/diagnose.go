@@ -68,6 +68,7 @@ func Diagnose(facts Facts) doctorreport.Report {
 			"Run skep doctor on a manager that is active.")
 		return d.report
 	}
+	d.addOutages()
 	d.checkVersions()
 	d.checkFlags()
 	d.report.Findings = append(d.report.Findings, d.Swarm.Findings...)
@@ -202,16 +203,12 @@ func (m Member) raft() *RaftFacts {
 // noteUnprobedPaths says which paths between nodes were left out.
 func (d *diagnosis) noteUnprobedPaths() {
 	var sampled, skipped bool
-	probed := map[pathprobe.Kind]bool{}
 	for _, m := range d.Nodes {
 		if m.Facts == nil {
 			continue
 		}
 		survey := m.Facts.Survey
 		sampled, skipped = sampled || survey.Sampled, skipped || survey.Skipped > 0
-		for _, p := range survey.Paths {
-			probed[p.Kind] = true
-		}
 	}
 	if skipped {
 		d.unchecked(finding.Path, "",
@@ -223,10 +220,6 @@ func (d *diagnosis) noteUnprobedPaths() {
 		d.unchecked(finding.Path, "",
 			fmt.Sprintf("Each node has probed its tunnels to only %d others.", pathprobe.MaxPeers),
 			"If a fault is between two particular nodes, test it with containers on both.")
-	}
-	if probed[pathprobe.VXLAN] && !probed[pathprobe.WireGuard] {
-		d.unchecked(finding.Path, "", "The port of WireGuard was not probed: no encrypted network connects two nodes.",
-			"Run skep doctor again once you use one.")
 	}
 }
 

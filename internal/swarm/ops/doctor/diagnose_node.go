@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/network/pathprobe"
 	"github.com/skep/skep/internal/swarm/node"
@@ -17,8 +18,8 @@ const (
 	// minCertificateLeft is below the fifth of its time at which a certificate is renewed at the latest.
 	minCertificateLeft = 0.15
 
-	// A disk is a fault from nearlyFull percent of its space on, or from full percent of its inodes.
-	nearlyFull, full = 90, 99
+	// A disk is a fault from NearlyFull percent of its space on, or from full percent of its inodes.
+	NearlyFull, full = 90, 99
 )
 
 func (d *diagnosis) checkMember(m Member) {
@@ -81,6 +82,12 @@ func (d *diagnosis) checkPresence(m Member) {
 			Check: finding.Node, Node: name, Subject: finding.OfNode(m.ID), Scope: m.presence(),
 			Cause:  fmt.Sprintf("Node %s at %s does not answer the manager %s.", name, m.Address, d.Swarm.Examiner),
 			Remedy: "Run skep doctor there: its skep may be stopped, locked, frozen or overloaded, or cut off from this manager.",
+		})
+	case m.Outcome == Late:
+		d.add(finding.Finding{
+			Check: finding.Node, Node: name, Subject: finding.OfNode(m.ID), Scope: m.presence(),
+			Cause:  fmt.Sprintf("Node %s at %s has not answered the manager %s within %s.", name, m.Address, d.Swarm.Examiner, GlanceTime),
+			Remedy: "It may be down, or only busy. Run skep doctor, which waits longer.",
 		})
 	case m.Outcome == Garbled:
 		d.fault(finding.Node, name, fmt.Sprintf("Node %s has sent an invalid report.", name),
@@ -145,14 +152,27 @@ func (m Member) isGone() bool { return m.ShutsDown || m.Down && m.Facts == nil }
 // removal returns the advice on removing a member from the swarm. The loss and the commands share one sentence, because
 // a long message is cut between sentences.
 func (d *diagnosis) removal(m Member) string {
-	commands := "docker node rm " + m.ID
+	name := d.argumentFor(m)
+	commands := "docker node rm " + name
 	if m.Manager {
-		commands = "docker node demote " + m.ID + " and " + commands
+		commands = "docker node demote " + name + " and " + commands
 	}
 	if loss := d.Swarm.Losses[m.ID]; loss != "" {
 		return fmt.Sprintf("To give the node up, and with it %s, run %s.", loss, commands)
 	}
 	return fmt.Sprintf("To give the node up, run %s.", commands)
+}
+
+// argumentFor returns the hostname of a member for a command. It returns the ID if the hostname could mean another node, or is
+// not safe to paste into a shell: workers choose their hostnames.
+func (d *diagnosis) argumentFor(m Member) string {
+	mayBeMeant := func(other Member) bool {
+		return other.ID != m.ID && (other.Hostname == m.Hostname || other.ID == m.Hostname)
+	}
+	if !words.IsSafeArgument(m.Hostname) || slices.ContainsFunc(d.Nodes, mayBeMeant) {
+		return m.ID
+	}
+	return m.Hostname
 }
 
 func (d *diagnosis) checkState(m Member) {
@@ -253,7 +273,7 @@ func (d *diagnosis) checkDisk(name string, disk Disk) {
 		d.unchecked(finding.Disk, name, fmt.Sprintf("The disk with %s on %s was not measured: %s.", disk.Dir, name,
 			disk.Error),
 			"Check it with df there.")
-	case disk.Used >= nearlyFull:
+	case disk.Used >= NearlyFull:
 		f.Cause = fmt.Sprintf("The disk with %s on %s is %.0f%% full: %d MiB are free.", disk.Dir, name, disk.Used, disk.Free>>20)
 		f.Remedy = diskRemedy
 		d.add(f)

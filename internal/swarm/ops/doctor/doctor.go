@@ -111,6 +111,24 @@ func New(cfg Config) *Doctor {
 // Examine examines the swarm if this node runs a manager, and otherwise this node. It needs no leader.
 func (d *Doctor) Examine(ctx context.Context) doctorreport.Report { return d.examine(ctx, false) }
 
+// GlanceTime is how long Glance waits for the nodes.
+const GlanceTime = 600 * time.Millisecond
+
+// Glance is a quick examination of the swarm. It sends no probes, and relies on those of Run. isManager is false if this node
+// runs no manager.
+func (d *Doctor) Glance(ctx context.Context) (_ Facts, _ doctorreport.Report, isManager bool) {
+	s := d.cfg.Node.Store()
+	if s == nil {
+		return Facts{}, doctorreport.Report{}, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, GlanceTime)
+	defer cancel()
+	facts := d.swarmFacts(ctx, s, true)
+	report := Diagnose(facts)
+	finding.KeepStarts(report.Findings, d.Faults(), time.Now())
+	return facts, report, true
+}
+
 func (d *Doctor) examine(ctx context.Context, quick bool) (r doctorreport.Report) {
 	if s := d.cfg.Node.Store(); s != nil {
 		r = Diagnose(d.swarmFacts(ctx, s, quick))

@@ -6,8 +6,11 @@ package doctor
 import (
 	"time"
 
+	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/doctorreport"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/network/pathprobe"
 	"github.com/skep/skep/internal/swarm/node"
@@ -36,6 +39,11 @@ type SwarmFacts struct {
 	// the nodes without which a service has stopped.
 	Consequences map[string][]finding.Finding
 	Outages      map[string]bool
+	// DataOutages become Report.Outages.
+	DataOutages []doctorreport.Outage
+	// View is the state that was examined, and Forecasts the scheduler's answers for it. Diagnose uses neither.
+	View      *store.View
+	Forecasts []*forecast.Stack
 	// Losses names the data that is lost with a node that is away, by its ID.
 	Losses map[string]string
 	// WithoutLeader has sentences about what else is wrong if the swarm has no leader.
@@ -75,6 +83,7 @@ const (
 	Stock            // an engine without skep
 	Closed           // --engine-api none
 	Outdated         // a skep without this command
+	Late             // no answer within the short time of a glance
 )
 
 // NodeFacts is what a node reports about itself. Managers read it as JSON from other releases.

@@ -56,6 +56,9 @@ func failoverEvent(f *localvolume.Failover) finding.Finding {
 		Cause:  fmt.Sprintf("The %s has switched to its standby on %s, %s. ", f.Owner, f.To, why),
 		Remedy: fmt.Sprintf("Those writes were left on %s. While it is up and has them, skep doctor says how to save them.", f.From),
 	}
+	if len(f.Copies) == 0 {
+		event.Remedy = fmt.Sprintf("There is nothing to do: the copy on %s has been removed or chosen since.", f.From)
+	}
 	if f.IsLossless {
 		event.Cause += "No write is missing."
 		event.Remedy = fmt.Sprintf("Check the network of %s.", f.From)

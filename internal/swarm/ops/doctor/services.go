@@ -56,6 +56,10 @@ func (w *SwarmFacts) checkServices(v *store.View, now time.Time, lostHomes map[s
 				"If that deploy has ended, run skep deploy again.", time.Time{}))
 			continue
 		}
+		if skeplabel.IsStopped(s.stored) {
+			w.Coverage.Set(s.scope(), finding.Removed)
+			continue
+		}
 		s.history = slices.SortedFunc(v.Tasks.ByService(s.stored.GetId()), func(a, b *swarmv1.Task) int {
 			return created(b).Compare(created(a))
 		})

@@ -18,9 +18,6 @@ import (
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 )
 
-// overdue is how long after its time scheduled work counts as missed, although it has not failed.
-const overdue = 3 * time.Hour
-
 // unsavedOwners returns the stacks and services that write data which gets no snapshots, although they have not opted out.
 // Once snapshots are set up, those are only services outside of stacks.
 func unsavedOwners(v *store.View, isSetUp bool) []string {
@@ -192,9 +189,7 @@ func (d *diagnosis) checkSchedule(o snapshot.Overview) {
 	}
 }
 
-func (d *diagnosis) isLate(s snapshot.Status) bool {
-	return !s.Due.IsZero() && d.Now.Sub(s.Due) > overdue
-}
+func (d *diagnosis) isLate(s snapshot.Status) bool { return s.IsLate(d.Now) }
 
 // coverSnapshots records the verdicts of snapshots, by the rule of coverage.go. Turning snapshots off mends nothing, so
 // their scopes then count as removed.

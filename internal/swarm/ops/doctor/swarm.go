@@ -57,6 +57,9 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 			m.Asked = time.Now()
 			m.Facts, m.Outcome = d.factsOf(ctx, n, m.ID == self, quick)
 			m.Received = time.Now()
+			if m.Outcome == Silent && ctx.Err() != nil {
+				m.Outcome = Late
+			}
 			return nil
 		})
 	}
@@ -90,6 +93,9 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 	failoverFaults, failoverNotes := failoverFindings(view, now)
 	swarm.Findings, swarm.Notes = append(swarm.Findings, failoverFaults...), append(swarm.Notes, failoverNotes...)
 	cleanFindings(swarm.Findings)
+	swarm.DataOutages = swarm.findOutages(view, d.cfg.Volumes, now)
+	swarm.View = view
+	swarm.Forecasts = forecasts
 	return Facts{Now: now, Nodes: members, Swarm: swarm}
 }
 

@@ -42,9 +42,15 @@ func (e *Engine) EngineVolumes(ctx context.Context) []scope.Volume {
 	e.Ready(ctx)
 	var all []scope.Volume
 	for _, on := range e.cluster.Engines() {
+		nodeID, _ := on.Node()
 		for _, v := range on.Volumes() {
-			all = append(all, scope.Volume{Name: v.Name, Driver: v.Driver, Options: state.VolumeOptions(v), Labels: v.Labels})
+			all = append(all, scope.Volume{Name: v.Name, Driver: v.Driver, Options: state.VolumeOptions(v), Labels: v.Labels, NodeID: nodeID})
 		}
 	}
 	return all
+}
+
+// RemoveVolume implements stackdataapi.Engines.
+func (e *Engine) RemoveVolume(ctx context.Context, ref string) error {
+	return e.cluster.Volumes.RemoveVolume(ctx, ref, false)
 }

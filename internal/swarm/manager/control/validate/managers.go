@@ -39,6 +39,10 @@ func NewRequirements(old, spec *swarmv1.ServiceSpec) (all []Requirement) {
 		all = append(all, Requirement{"a duration in the label skep.failover", "would prevent an automatic failover",
 			func(can extension.Capabilities) bool { return can.LeaseReports }})
 	}
+	if skeplabel.HasStop(is.GetLabels()) && !skeplabel.HasStop(was.GetLabels()) {
+		all = append(all, Requirement{"the label " + skeplabel.Stop, "would run the service",
+			func(can extension.Capabilities) bool { return can.Stop }})
+	}
 	if tmpfs.HasOwner(spec.GetTask()) && !tmpfs.HasOwner(old.GetTask()) {
 		all = append(all, Requirement{"a tmpfs with uid or gid", "could start tasks without that owner",
 			func(can extension.Capabilities) bool { return can.TmpfsOwner }})

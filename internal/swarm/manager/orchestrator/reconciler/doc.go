@@ -2,8 +2,9 @@
 // the same Input always gives the same Plan.
 //
 // All modes of services share one model. A service has slots, which are numbers or, for global
-// services, nodes. Each slot should have one running task. Reconcile first decides about the tasks of nodes that are or
-// were down (silent.go), which ends the plan if it changes any. Otherwise it works in these steps:
+// services, nodes. Each slot should have one running task, unless a user has stopped the service (stopped.go).
+// Reconcile first decides about the tasks of nodes that are or were down (silent.go), which ends the plan if it changes any.
+// Otherwise it works in these steps:
 //
 //  1. Group the tasks by slot, add missing slots and remove surplus ones (scale.go).
 //  2. Judge the tasks (verdict.go). Derive each slot's phase (slot.go), and how far the update has come there.

@@ -163,6 +163,10 @@ func Reconcile(in Input) Plan {
 		p.reconcileOneOff()
 		return *p.plan
 	}
+	if skeplabel.IsStopped(in.Service) {
+		p.stopAll()
+		return *p.plan
+	}
 	if p.settleDeferredStops() {
 		p.requeueNow()
 		p.plan.Updating = p.update.stage == inProgress

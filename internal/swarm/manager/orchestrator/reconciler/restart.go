@@ -49,6 +49,8 @@ func (p *planner) mayRestart(slot *taskSlot, t *swarmv1.Task) bool {
 	switch {
 	case p.isDisplaced(t):
 		return true // the move of a volume only interrupts the replica
+	case extension.NotesOf(t).StoppedByUser:
+		return true
 	case condition == swarmv1.RestartPolicy_NONE, onlyFailures && hasSucceeded(t):
 		return false
 	case !tasks.EndedItself(t) || policy.GetMaxAttempts() == 0:

@@ -164,20 +164,15 @@ func (a *advice) addLostWith(r *localvolume.Record) {
 // offerAutomatic reports whether an automatic failover of r is under way. If one should be and is not, the first way gets
 // the reason.
 func (a *advice) offerAutomatic(r *localvolume.Record) bool {
-	_, obstacles := failover.WantedLeases(a.view)
-	l := records.LeaseOf(a.view, r.Name)
-	err := obstacles[r.Name]
-	if l != nil && tasks.NodeDown(a.view.Nodes.Get(l.Home.ID)) {
-		var s *localvolume.Standby
-		s, err = failover.CheckAutomatic(a.view, l)
-		if err == nil && l.Error == "" {
-			const format = "wait: skep continues on %s by itself within about %s, and loses the writes after %s"
-			a.offer(volumestatus.Repair, fmt.Sprintf(format, l.Witness, l.WaitText(), records.DescribeStandby(a.view, s).TimeText()))
-			return true
-		}
-		if err == nil {
-			err = records.Conflict("%s", l.Error)
-		}
+	l, s, err := failover.Expected(a.view, r.Name)
+	if s != nil {
+		const format = "wait: skep continues on %s by itself within about %s, and loses the writes after %s"
+		a.offer(volumestatus.Repair, fmt.Sprintf(format, l.Witness, l.WaitText(), records.DescribeStandby(a.view, s).TimeText()))
+		return true
+	}
+	if l == nil {
+		_, obstacles := failover.WantedLeases(a.view)
+		err = obstacles[r.Name]
 	}
 	if err != nil {
 		a.ways[0].Text += fmt.Sprintf(" (skep does not fail over by itself: %v)", err)

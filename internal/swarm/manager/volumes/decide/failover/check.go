@@ -110,6 +110,23 @@ func CheckAutomatic(v *store.View, l *localvolume.Lease) (*localvolume.Standby, 
 	return newSurvey(v).checkAutomatic(l, earlier)
 }
 
+// Expected returns the lease of a volume whose home is down, and the standby that will take over by itself when that lease has
+// expired. The standby is nil if none will. The error then says why, unless the volume has no such lease.
+func Expected(v *store.View, volume string) (*localvolume.Lease, *localvolume.Standby, error) {
+	l := records.LeaseOf(v, volume)
+	if l == nil || !tasks.NodeDown(v.Nodes.Get(l.Home.ID)) {
+		return nil, nil, nil
+	}
+	s, err := CheckAutomatic(v, l)
+	if err != nil {
+		return l, nil, err
+	}
+	if l.Error != "" {
+		return l, nil, records.Conflict("%s", l.Error)
+	}
+	return l, s, nil
+}
+
 // survey has what the checks of all leases share.
 type survey struct {
 	view        *store.View

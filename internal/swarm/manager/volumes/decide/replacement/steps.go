@@ -153,6 +153,9 @@ func Commit(tx *store.Tx, id string, result Result, now time.Time) error {
 	if err := addOlderCopies(tx, op, result.Older, now); err != nil {
 		return err
 	}
+	if err := recordEvent(tx, op, result, now); err != nil {
+		return err
+	}
 	switch op.Kind {
 	case localvolume.PlainMove:
 		return commitMove(tx, op, result, now)

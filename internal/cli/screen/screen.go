@@ -1,0 +1,119 @@
+// Package screen lays text out for a terminal: it wraps lines and tables, and adds colour. Output that goes to a pipe or a file
+// gets no colour, and its lines stay whole, because programs read them.
+package screen
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/term"
+)
+
+// Columns is the width of the help, and of a terminal that does not report its own.
+const Columns = 80
+
+// Screen is an output stream with its properties.
+type Screen struct {
+	io.Writer
+	// Width is the number of columns. It is 0 if lines must stay whole.
+	Width   int
+	Colored bool
+}
+
+// New returns the Screen of a stream. A terminal gets colour, unless $NO_COLOR is set or the terminal is dumb.
+func New(out io.Writer) Screen {
+	s := Screen{Writer: out}
+	if !IsTerminal(out) {
+		return s
+	}
+	s.Colored = os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
+	s.Width = Columns
+	if file, isFile := out.(*os.File); isFile {
+		if width, _, err := term.GetSize(int(file.Fd())); err == nil && width > 0 {
+			s.Width = width
+		}
+	}
+	return s
+}
+
+// IsTerminal reports whether a reader or writer is a terminal.
+func IsTerminal(stream any) bool {
+	file, isFile := stream.(*os.File)
+	return isFile && term.IsTerminal(int(file.Fd()))
+}
+
+// Color is the code of a colour in a terminal. The zero value is none.
+type Color string
+
+// The colours.
+const (
+	Red    Color = "\x1b[1;31m"
+	Green  Color = "\x1b[32m"
+	Yellow Color = "\x1b[33m"
+	reset        = "\x1b[0m"
+)
+
+// Paint returns a text in a colour, if the screen has colours.
+func (s Screen) Paint(color Color, text string) string {
+	if !s.Colored || color == "" || text == "" {
+		return text
+	}
+	return string(color) + text + reset
+}
+
+// Paragraph prints a text, wrapped between words. Its first line begins with prefix, and the others with as many spaces.
+func (s Screen) Paragraph(prefix, text string) {
+	lines := []string{text}
+	if s.Width > 0 {
+		lines = Wrap(text, s.Width-widthOf(prefix))
+	}
+	for _, line := range lines {
+		fmt.Fprintln(s, prefix+line)
+		prefix = strings.Repeat(" ", widthOf(prefix))
+	}
+}
+
+// Wrap returns a text as lines of at most width characters. It splits a word only if that is longer than a line, and not
+// coloured. A colour ends with its line, and begins again on the next one.
+func Wrap(text string, width int) (lines []string) {
+	width = max(width, 1)
+	line := ""
+	for word := range strings.FieldsSeq(text) {
+		if line != "" && widthOf(line)+1+widthOf(word) <= width {
+			line += " " + word
+			continue
+		}
+		if line != "" {
+			lines = append(lines, line)
+		}
+		for widthOf(word) > width && !strings.Contains(word, "\x1b") {
+			letters := []rune(word)
+			lines = append(lines, string(letters[:width]))
+			word = string(letters[width:])
+		}
+		line = word
+	}
+	return continueColors(append(lines, line))
+}
+
+func continueColors(lines []string) []string {
+	open := ""
+	for i := range lines {
+		lines[i] = open + lines[i]
+		open = ""
+		if codes := colorCode.FindAllString(lines[i], -1); len(codes) > 0 && codes[len(codes)-1] != reset {
+			open = codes[len(codes)-1]
+			lines[i] += reset
+		}
+	}
+	return lines
+}
+
+var colorCode = regexp.MustCompile("\x1b\\[[0-9;]*m")
+
+// widthOf returns the number of characters that a text shows.
+func widthOf(text string) int { return utf8.RuneCountInString(colorCode.ReplaceAllString(text, "")) }

@@ -1,0 +1,225 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/deploy/plan"
+	"github.com/skep/skep/internal/deploy/progress"
+	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
+)
+
+// This file stops, starts and restarts deployed services. Like a deploy, each of these waits for its turn, follows the order
+// of the services, and returns when they have got there. None is a release, so the history has none of them.
+
+// Selection is some services of a stack.
+type Selection struct {
+	Stack string
+	// Services has full names. Empty means all.
+	Services []string
+}
+
+func (in Selection) has(name string) bool {
+	return len(in.Services) == 0 || slices.Contains(in.Services, name)
+}
+
+// Stop stops services, each before those that it waits for.
+func Stop(ctx context.Context, cfg Config, in Selection) error {
+	return control(ctx, cfg, in, func(ctx context.Context, d *Deployment) error {
+		if !d.canStop() {
+			return errors.New("stopping a service needs skep 0.5.0 or later on all managers; until then, scale it to 0")
+		}
+		return d.stopServices(ctx, in)
+	})
+}
+
+// Start starts the services that were stopped, and those that they wait for.
+func Start(ctx context.Context, cfg Config, in Selection) error {
+	return control(ctx, cfg, in, func(ctx context.Context, d *Deployment) error {
+		return d.follow(ctx, d.stepsFor(d.withDependencies(in), d.changeToStart))
+	})
+}
+
+// Restart replaces the tasks of services by a rolling update, with the images that they have. It runs a job again only if the
+// selection names it. It also starts what Start would.
+func Restart(ctx context.Context, cfg Config, in Selection) error {
+	return control(ctx, cfg, in, func(ctx context.Context, d *Deployment) error {
+		steps := d.stepsFor(d.withDependencies(in), d.changeToStart)
+		for _, s := range steps {
+			if slices.Contains(in.Services, s.Name) || in.has(s.Name) && !s.Job {
+				s.change = d.restart
+				s.stopsTasks = true
+			}
+		}
+		return d.follow(ctx, steps)
+	})
+}
+
+// control calls do in the stack's turn. The plan then has the stack's services in their order, without any change.
+func control(ctx context.Context, cfg Config, in Selection, do func(context.Context, *Deployment) error) error {
+	d := &Deployment{cfg: cfg, api: cfg.API, stack: &stack.Stack{Name: in.Stack}, Plan: &plan.Plan{Stack: in.Stack}}
+	target, err := d.readTarget(ctx)
+	if err != nil {
+		return err
+	}
+	d.state = &plan.State{Target: target}
+	return d.inTurn(ctx, func(ctx context.Context) error {
+		if err := d.read(ctx, d.readServices); err != nil {
+			return err
+		}
+		for _, name := range in.Services {
+			if _, isDeployed := d.state.Deployed[name]; !isDeployed {
+				return fmt.Errorf("service %s was removed meanwhile", name)
+			}
+		}
+		d.Plan.Services = d.deployedServices()
+		return do(ctx, d)
+	})
+}
+
+// deployedServices returns the services of the stack, each after those that its label skep.after names.
+func (d *Deployment) deployedServices() (all []*plan.Service) {
+	for _, name := range slices.Sorted(maps.Keys(d.state.Deployed)) {
+		old := &d.state.Services[slices.IndexFunc(d.state.Services, func(s swarm.Service) bool { return s.Spec.Name == name })]
+		if old.Spec.Labels[skeplabel.OneOff] != "" {
+			continue
+		}
+		s := &plan.Service{Name: name, Action: plan.Keep, Job: stack.IsJob(old.Spec), Spec: old.Spec, Old: old}
+		for _, other := range skeplabel.AfterOf(&swarmv1.Annotations{Labels: old.Spec.Labels}) {
+			if _, isShort := d.state.Deployed[d.stack.Name+"_"+other]; isShort {
+				other = d.stack.Name + "_" + other
+			}
+			s.After = append(s.After, other)
+		}
+		all = append(all, s)
+	}
+	return inOrder(all)
+}
+
+func (d *Deployment) canStop() bool {
+	ignoresLabel := func(n swarm.Node) bool {
+		return n.ManagerStatus != nil && !extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).Stop
+	}
+	return !slices.ContainsFunc(d.state.NodeList, ignoresLabel)
+}
+
+// withDependencies adds the stopped services that the selected ones wait for, directly or not.
+func (d *Deployment) withDependencies(in Selection) Selection {
+	if len(in.Services) == 0 {
+		return in
+	}
+	needed := slices.Clone(in.Services)
+	in.Services = slices.Clone(in.Services)
+	for _, s := range slices.Backward(d.Plan.Services) {
+		if !slices.Contains(needed, s.Name) {
+			continue
+		}
+		needed = append(needed, s.After...)
+		if skeplabel.HasStop(s.Spec.Labels) {
+			in.Services = append(in.Services, s.Name)
+		}
+	}
+	return in
+}
+
+type changeFunc = func(context.Context, *step) (progress.Change, error)
+
+// stepsFor returns a step for each selected service, after those that it waits for. changeOf may return nil.
+func (d *Deployment) stepsFor(in Selection, changeOf func(*plan.Service) changeFunc) (steps []*step) {
+	for _, service := range d.Plan.Services {
+		if !in.has(service.Name) {
+			continue
+		}
+		s := &step{Service: service, change: changeOf(service)}
+		for _, earlier := range steps {
+			if slices.Contains(service.After, earlier.Name) {
+				s.after = append(s.after, earlier)
+			}
+		}
+		steps = append(steps, s)
+	}
+	return steps
+}
+
+func (d *Deployment) changeToStart(s *plan.Service) changeFunc {
+	if skeplabel.HasStop(s.Spec.Labels) {
+		return d.start
+	}
+	return nil
+}
+
+// stopServices stops services in the reverse order of their start.
+func (d *Deployment) stopServices(ctx context.Context, in Selection) error {
+	steps := d.stepsFor(in, func(*plan.Service) changeFunc { return d.stop })
+	waiters := map[*step][]*step{}
+	for _, s := range steps {
+		for _, other := range s.after {
+			waiters[other] = append(waiters[other], s)
+		}
+	}
+	for _, s := range steps {
+		s.after = waiters[s]
+	}
+	slices.Reverse(steps)
+	return d.follow(ctx, steps)
+}
+
+// follow carries steps out, and reports on their services.
+func (d *Deployment) follow(ctx context.Context, steps []*step) error {
+	r := &rollout{Deployment: d, steps: steps}
+	err := d.withTimeout(ctx, r.run)
+	if ctx.Err() != nil {
+		return errors.New("interrupted: run the command again to do the rest")
+	}
+	r.report(ctx, err != nil)
+	return err
+}
+
+func (d *Deployment) stop(ctx context.Context, s *step) (progress.Change, error) {
+	return progress.Unchanged, d.edit(ctx, s, func(spec *swarm.ServiceSpec) { spec.Labels[skeplabel.Stop] = "true" })
+}
+
+func (d *Deployment) start(ctx context.Context, s *step) (progress.Change, error) {
+	return progress.Started, d.edit(ctx, s, func(spec *swarm.ServiceSpec) { delete(spec.Labels, skeplabel.Stop) })
+}
+
+func (d *Deployment) restart(ctx context.Context, s *step) (progress.Change, error) {
+	return progress.Deployed, d.edit(ctx, s, func(spec *swarm.ServiceSpec) {
+		delete(spec.Labels, skeplabel.Stop)
+		spec.TaskTemplate.ForceUpdate++
+	})
+}
+
+// edit changes the latest spec of a service, which keeps its image.
+func (d *Deployment) edit(ctx context.Context, s *step, change func(*swarm.ServiceSpec)) error {
+	return d.updateLatest(ctx, s, func(now swarm.Service) (*serviceUpdate, error) {
+		if now.Spec.Labels[stack.Label] != d.stack.Name {
+			return nil, errors.New("another client has taken it out of the stack")
+		}
+		change(&now.Spec)
+		return &serviceUpdate{spec: now.Spec, keepsImage: true}, nil
+	})
+}
+
+// stoppedAmong returns the names of the services that a user has stopped.
+func stoppedAmong(services []*plan.Service) (names []string) {
+	for _, s := range services {
+		if skeplabel.HasStop(s.Spec.Labels) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
+// Stopped returns the names of the stack's services that are stopped after the deployment.
+func (d *Deployment) Stopped() []string {
+	return stoppedAmong(slices.Concat(d.Plan.Services, d.Plan.LeftOut))
+}
