@@ -79,11 +79,14 @@ func TestDoctor_failsExactlyIfThereAreFindings(t *testing.T) {
 	}
 }
 
-func TestDoctor_printsTheFaultsLast(t *testing.T) {
-	const want = `NODE   ROLE      SKEP   ENGINE   PATHS   STATE
-n1     manager   1.0    29.0     1       ok
-n2     worker    1.0    28.0     2       faulty
-n3     worker    -      -        0       not checked
+func TestDoctor_printsTheAnswerFirst(t *testing.T) {
+	const want = `shop is down, and returns on n3 in about 40s: its data is on n2, which is down.
+The writes after 2027-01-04 01:38:25 UTC will be missing.
+There is nothing to do.
+
+Faults:
+- n2 path: No answer.
+  Open the port.
 
 Not checked:
 - n3 engine: No skep.
@@ -93,11 +96,14 @@ Advice:
 - backup: No backup.
   Make one.
 
-Faults:
-- n2 path: No answer.
-  Open the port.
+NODE   ROLE      SKEP   ENGINE   PATHS   STATE
+n1     manager   1.0    29.0     1       ok
+n2     worker    1.0    28.0     2       faulty
+n3     worker    -      -        0       not checked
 `
-	if _, out, errs := runDoctor(t, 200, doctorReport(deadPath), ""); out != want || errs != "skep: 1 fault found\n" {
+	const outages = `{"Outages":[{"Name":"shop","Cause":"its data is on n2, which is down","To":"n3","ReturnsIn":40000000000,
+		"LostAfter":"2027-01-04T01:38:25Z"}],`
+	if _, out, errs := runDoctor(t, 200, outages+doctorReport(deadPath)[1:], ""); out != want || errs != "skep: 1 fault found\n" {
 		t.Errorf("got\n%s%s", out, errs)
 	}
 }
@@ -106,7 +112,7 @@ func TestDoctor_printsTheAgeOfSnapshots(t *testing.T) {
 	shop := `"shop":{"Took":17000000000,"Time":"` + time.Now().Add(-5*time.Hour).Format(time.RFC3339) + `"}`
 	snapshots := `{"Snapshots":{"new":{},` + shop + `},"Tests":{` + shop + `},`
 	_, out, _ := runDoctor(t, 200, snapshots+doctorReport("")[1:], "")
-	if !strings.Contains(out, "\n\nSTACK   LAST SNAPSHOT   TESTED\nnew     none            never\nshop    5 hours ago     5 hours ago, took 17s\n\n") {
+	if !strings.Contains(out, "\n\nSTACK   LAST SNAPSHOT   TESTED\nnew     none            never\nshop    5 hours ago     5 hours ago, took 17s\n") {
 		t.Errorf("got\n%s", out)
 	}
 }

@@ -10,7 +10,11 @@ import (
 func TestSkep_saysWhatWasMeant(t *testing.T) {
 	for line, want := range map[string]string{
 		"service ls":                         "run docker service ls\n",
-		"ps":                                 "run docker ps\n",
+		"top":                                "run docker top $(skep ps -q SERVICE | head -1)",
+		"scale web=3":                        "docker service scale",
+		"kill web":                           "skep stop SERVICE",
+		"config":                             "docker compose config",
+		"config ls":                          "run docker config ls\n",
 		"init":                               "run docker swarm init\n",
 		"swarm join --token SWMTKN-1-x a:1":  "run docker swarm join ...\n",
 		"sockt on":                           "did you mean skep socket?",
@@ -25,7 +29,7 @@ func TestSkep_saysWhatWasMeant(t *testing.T) {
 		"image cpy a":                        "did you mean skep image copy?",
 		"volume create":                      "run docker volume create\n",
 		"volume create --opt o=SWMTKN v":     "run docker volume create ...\n",
-		"status":                             "skep doctor",
+		"health":                             "skep status",
 		"join --token SWMTKN-1-x a:1":        "run docker swarm join --token TOKEN",
 		"join -token=SWMTKN-1-x a:1":         "run docker swarm join --token TOKEN",
 		"join --advertise-addr 10.0.0.1 a:1": "run docker swarm join --token TOKEN",

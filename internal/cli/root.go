@@ -104,10 +104,10 @@ func newRootCommand(getenv func(string) string) *cobra.Command {
 
 First steps, as root:
 
-  skep socket on       on each machine: docker then talks to skep
-  docker swarm init    on the first: prints a line to paste on the others
-  skep deploy          beside your compose.yaml: shows a plan, and carries it out
-  skep doctor          if something is wrong
+  skep socket on      on each machine: docker then talks to skep
+  docker swarm init   on the first: prints a line to paste on the others
+  skep deploy         beside your compose.yaml: shows a plan, and carries it out
+  skep status         whether all runs, and is protected
 
 Keep your tools: docker exec, logs and ps reach the containers of all machines.
 
@@ -124,6 +124,7 @@ Flags can be written with one dash or two: -strategy binpack is the same as
 	addGroup(root, "repair", "Examine, back up and repair a swarm", repaircmd.Commands())
 	addGroup(root, "standalone", "Put one Docker API in front of engines, without a swarm", standalonecmd.Commands())
 	root.AddCommand(labcmd.Command(), newVersionCommand())
+	root.SetHelpFunc(printHelp)
 	root.SetHelpCommand(newHelpCommand(root))
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	command.AddCompletions(root)

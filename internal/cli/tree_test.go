@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -55,7 +56,7 @@ func wantUsage(t *testing.T, line string) (errs string) {
 	t.Helper()
 	name := strings.Fields(line)[0]
 	code, out, errs := skep(line)
-	wantCode := cmp.Or(map[string]int{"run": oneoff.ExitFailure}[name], 1)
+	wantCode := cmp.Or(map[string]int{"run": oneoff.ExitFailure, "exec": oneoff.ExitFailure}[name], 1)
 	if code != wantCode || out != "" || strings.Count(errs, "\nUsage: skep "+name) != 1 {
 		t.Errorf("skep %s: status %d\nout: %s\nerr: %s", line, code, out, errs)
 	}
@@ -92,6 +93,7 @@ func TestUsage_followsEachUsageErrorAndNoOther(t *testing.T) {
 func TestStackCommands_nameTheirStackAlike(t *testing.T) {
 	api := useManager(t, map[string]string{
 		"/services": shopServices, "/info": `{"Swarm":{"LocalNodeState":"active","ControlAvailable":true}}`,
+		"/skep/status": `{"Nodes":[{}]}`,
 	})
 	const services = "\nservices: {db: {image: a}}"
 	t.Chdir(composetest.Write(t, map[string]string{"compose.yaml": "name: shop" + services, "b.yaml": "name: blog" + services}))
@@ -99,7 +101,7 @@ func TestStackCommands_nameTheirStackAlike(t *testing.T) {
 		if cmd.GroupID != "stack" {
 			return
 		}
-		args := map[string]string{"run": " db", "forward": " db 0:1", "deploy": " --dry-run"}[line]
+		args := map[string]string{"run": " db", "forward": " db 0:1", "deploy": " --dry-run", "exec": " db sh", "down": " --dry-run"}[line]
 		named := map[string]string{
 			"--stack wiki": "stack wiki", "-p wiki": "stack wiki", "--project-name wiki --stack wiki": "stack wiki",
 			"--file b.yaml": "stack blog", "--file b.yaml -p wiki": "stack wiki", "--file no.yaml -p shop": "no.yaml",
@@ -143,6 +145,9 @@ func TestLists_printJSONEvenIfTheyAreEmpty(t *testing.T) {
 		}
 		if line == "lab ls" && cmd.Flag("json") != nil {
 			return // a test binary cannot open a lab
+		}
+		if line == "ps" {
+			return // a stack has at least one service, and each has a row
 		}
 		_, out, errs := skep(line + " --json " + args[line])
 		if !json.Valid([]byte(out)) || strings.Contains(out, "null") || isList != (out == "[]\n") {
@@ -226,4 +231,20 @@ func TestHelp_beginsAsTheREADMEDoes(t *testing.T) {
 	if first, _, _ := strings.Cut(help, "."); err != nil || !strings.Contains(string(readme), "**"+first+".**") {
 		t.Errorf("the README lacks %q (%v)", first, err)
 	}
+}
+
+func TestHelp_fitsInto80Columns(t *testing.T) {
+	check := func(t *testing.T, _ *cobra.Command, line string) {
+		_, out, _ := skep(line + " --help")
+		if !strings.Contains(out, "\nUsage:\n") {
+			t.Fatalf("got no help: %s", out)
+		}
+		for text := range strings.Lines(out) {
+			if width := utf8.RuneCountInString(strings.TrimSuffix(text, "\n")); width > 80 {
+				t.Errorf("%d columns: %s", width, text)
+			}
+		}
+	}
+	check(t, nil, "")
+	eachCommand(t, cli.Command(), check)
 }

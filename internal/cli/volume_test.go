@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/skep/skep/internal/deploy/composefile/composetest"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -28,4 +29,40 @@ func TestVolumeExport_reportsSuccessOnlyIfTheFileIsInPlace(t *testing.T) {
 			t.Errorf("status %d, content %q: %s", code, content, errs)
 		}
 	}
+}
+
+const shopVolumes = `[{"Name":"shop_data","State":"placed","Stack":"shop","Services":["shop_db"],"Current":{"Node":{"Hostname":"n1","Down":true}},
+	"Unrecorded":[{"Node":{"Hostname":"n3"}}],"Standby":{"Node":{"Hostname":"n2"},"Time":"2027-01-04T03:00:00Z"}}]`
+
+func inShop(t *testing.T) *fakeAPI {
+	api := useManager(t, map[string]string{"/skep/volumes": shopVolumes})
+	t.Chdir(composetest.Write(t, map[string]string{"compose.yaml": "name: shop\nservices: {db: {image: a}}\nvolumes: {data: }", "a.tar": ""}))
+	return api
+}
+
+func TestVolumeCommands_knowTheFolderAndOnlyShowTheirPlanInADryRun(t *testing.T) {
+	api := inShop(t)
+	for line, want := range map[string]string{
+		"failover":             "shop_data continues on n2 as it was at 2027-01-04 03:00:00 UTC. The later writes on n1 are lost.",
+		"failover data":        "shop_data continues on n2",
+		"move --replace n3":    "shop_data moves from n1 to n3. Its tasks stop for a moment. What n3 has in it now is REPLACED.",
+		"use data n3":          "shop_data continues with its copy on n3. Its present data on n1 becomes an older copy",
+		"give-up data":         "shop_data starts empty",
+		"import -i a.tar data": "shop_data gets the data of the archive.",
+	} {
+		if code, out, errs := skep("volume " + line + " --dry-run"); code != 0 || !strings.Contains(out, want) {
+			t.Errorf("%s: status %d: %s%s", line, code, out, errs)
+		}
+	}
+	wantOnlyReads(t, api)
+}
+
+func TestFolder_givesAScriptNoStackToLose(t *testing.T) {
+	api := inShop(t)
+	for _, line := range []string{"volume failover", "volume import -i a.tar", "snapshot restore"} {
+		if errs := wantUsage(t, line); !strings.Contains(errs, "--stack shop, or add --yes") {
+			t.Errorf("%s: %s", line, errs)
+		}
+	}
+	wantOnlyReads(t, api)
 }

@@ -37,8 +37,10 @@ After a repair, this ends the fault about the damage. No snapshot can be saved w
 
 The services that write to its data must work on it. A failure is a fault until a test passes.`,
 	}, testSnapshots)
-	cmd.AddCommand(newSnapshotSetupCommand(), create, newSnapshotListCommand(), newSnapshotRestoreCommand(),
-		newSnapshotExportCommand(), test, check, newSnapshotPruneCommand())
+	for _, ofStacks := range []*cobra.Command{create, newSnapshotListCommand(), newSnapshotRestoreCommand(), newSnapshotExportCommand(), test} {
+		cmd.AddCommand(command.WithStackFlag(ofStacks))
+	}
+	cmd.AddCommand(newSnapshotSetupCommand(), check, newSnapshotPruneCommand())
 	return cmd
 }
 

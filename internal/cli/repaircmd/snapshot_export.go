@@ -18,13 +18,22 @@ import (
 func newSnapshotExportCommand() *cobra.Command {
 	var request snapshot.ExportRequest
 	cmd := command.WithClient(&cobra.Command{
-		Use: "export [flags] STACK|ID VOLUME [PATH...]", Short: "Write files of a snapshot as a tar archive", Args: cobra.MinimumNArgs(2),
+		Use: "export [flags] STACK|ID VOLUME [PATH...]", Short: "Write files of a snapshot as a tar archive", Args: cobra.MinimumNArgs(1),
 		Long: `Write files of a snapshot as a tar archive. That starts nothing, and needs no room on a node.
 
 VOLUME may be its name in the Compose file, or the path of a directory. Each PATH is relative
-to its top. Without any, the archive has all of VOLUME, and skep volume import takes it.`,
+to its top. Without any, the archive has all of VOLUME, and skep volume import takes it.
+In a project's directory, STACK may be left out before the name of one of its volumes.`,
 		Example: "  skep snapshot export shop media 2027/invoice.pdf | tar x",
 	}, func(cmd *cobra.Command, api *skepclient.Client, args []string) error {
+		project, _ := command.Project(cmd) // with a stack's name, the command needs no readable project
+		isVolume := slices.Contains(project.Volumes, args[0]) && args[0] != project.Name && !cmd.Flags().Changed("stack")
+		if isVolume {
+			args = append([]string{project.Name}, args...)
+		}
+		if len(args) < 2 {
+			return command.Usagef("give a stack or the ID of a snapshot, and a volume")
+		}
 		request.Snapshot = args[0]
 		request.Volume = args[1]
 		request.Paths = args[2:]

@@ -31,27 +31,33 @@ func newSnapshotRestoreCommand() *cobra.Command {
 		Long: `Return stacks to snapshots: their data, services, secrets and configs.
 
 Name a STACK to get the newest snapshot that this swarm has made of it, or give an ID from
-skep snapshot ls. On new machines, a name means the snapshot of the swarm that has one.
+skep snapshot ls. On new machines, a name means the snapshot of the swarm that has one. In a project's directory, the default is its stack.
 
 The command shows its plan, and asks if it has a terminal. The data that it replaces stays
 on its node as an older copy.
 
 With --as, the original stays as it is. A deployed stack of that name gets only the data,
 matched by the names in the Compose file. Any other name starts an isolated rehearsal.`,
-		Example: "  skep snapshot restore --all --ssh-key backup.key --from sftp:backup@vault.example.com:skep",
+		Example: "  skep snapshot restore --all --ssh-key backup.key \\\n    --from sftp:backup@vault.example.com:skep",
 	}, f.run)
 	cmd.Flags().String("from", "", fromUsage)
 	cmd.Flags().BoolVar(&f.request.All, "all", false, "restore all stacks that existed at the time of the newest snapshot")
 	cmd.Flags().StringVar(&f.request.Swarm, "swarm", "", swarmUsage)
 	cmd.Flags().StringVar(&f.request.As, "as", "", "restore into the stack with this `NAME`")
 	cmd.Flags().StringVar(&f.request.Node, "node", "", "the hostname or ID of the `NODE` that gets all data")
-	cmd.Flags().BoolVar(&f.request.DryRun, "dry-run", false, "only show the plan")
 	cmd.Flags().DurationVar(&f.config.Timeout, "timeout", 10*time.Minute, "how long to wait for the services, without the transfer")
-	command.AddYesFlag(cmd)
+	command.AddPlanFlags(cmd)
 	return withCredentials(cmd)
 }
 
 func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, args []string) (err error) {
+	if !f.request.All && len(args) == 0 {
+		stack, err := command.ProjectStack(cmd)
+		if err != nil {
+			return err
+		}
+		args = strings.Fields(stack)
+	}
 	switch {
 	case f.request.All == (len(args) > 0):
 		return command.Usagef("give either --all, or stacks or IDs that skep snapshot ls shows")
@@ -80,10 +86,10 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 	for _, line := range planned.Plan {
 		fmt.Fprintln(cmd.OutOrStdout(), words.Printable(line))
 	}
-	if f.request.DryRun && len(planned.Failed) > 0 {
+	if command.IsDryRun(cmd) && len(planned.Failed) > 0 {
 		return errors.New(words.Printable("a restore would fail for " + words.List(planned.Failed)))
 	}
-	if f.request.DryRun {
+	if command.IsDryRun(cmd) {
 		return nil
 	}
 	if err := command.Confirm(cmd, fmt.Sprintf("This changes the swarm at %s.", api)); err != nil {

@@ -23,7 +23,6 @@ func (c *Client) Exec(ctx context.Context, containerRef string, options client.E
 	options.AttachStdin = true
 	options.AttachStdout = true
 	options.AttachStderr = true
-	options.DetachKeys = noDetachKeys
 	made, err := c.Docker.ExecCreate(ctx, containerRef, options)
 	if err != nil {
 		return 0, err

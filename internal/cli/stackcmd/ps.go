@@ -203,8 +203,11 @@ func printTasks(out screen.Screen, rows []taskRow, now time.Time) error {
 	table.Row("NAME", "NODE", "IMAGE", "STATE", "PORTS")
 	for _, row := range rows {
 		state := out.Paint(colors[row.State], words.Printable(row.State))
-		if !row.Since.IsZero() && row.State != "lost" {
-			state += " for " + words.Age(now.Sub(row.Since))
+		switch age := words.Age(now.Sub(row.Since)); row.State {
+		case "running", "starting", "preparing", "pending":
+			state += " for " + age
+		case "complete", "failed", "rejected", "shutdown":
+			state += " " + age + " ago"
 		}
 		if row.Error != "" {
 			state += ": " + words.Printable(words.Shorten(row.Error, maxErrorLength))

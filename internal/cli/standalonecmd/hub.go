@@ -26,7 +26,8 @@ addresses under the token (skep join), and managers read the list (skep manage,
 skep list). One hub serves any number of clusters and stores them in one file.
 Anyone who has a token can read and change its list, so a hub that is reachable
 over a network needs TLS.`,
-		Example: `  skep hub --data /var/lib/skep/hub.db --listen 0.0.0.0:2378 --tlscert cert.pem --tlskey key.pem
+		Example: `  skep hub --data /var/lib/skep/hub.db --listen 0.0.0.0:2378 \
+    --tlscert cert.pem --tlskey key.pem
   skep create --hub https://hub.example.com:2378`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

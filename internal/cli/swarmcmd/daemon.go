@@ -84,7 +84,7 @@ To keep secrets out of the process list, use $SKEP_UNLOCK_KEY and $SKEP_JOIN_TOK
 or files, instead of flags.`,
 		Example: `  skep daemon
   docker -H unix:///run/skep.sock swarm init
-  docker -H unix:///run/skep.sock service create --name web --replicas 4 -p 8080:80 nginx
+  docker -H unix:///run/skep.sock service create --name web -p 8080:80 nginx
   skep daemon --join 10.0.0.1:2377 --token-file /run/secrets/token`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -35,7 +35,8 @@ with Ctrl+C.
 Only this machine can open the page, with the link that the command prints.`,
 		Example: `  skep ui
   skep ui --host ssh://root@manager1 --read-only
-  skep ui --listen 10.0.0.5:8443 --tlscert cert.pem --tlskey key.pem --password-file password`,
+  skep ui --listen 10.0.0.5:8443 --tlscert cert.pem --tlskey key.pem \
+    --password-file password`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error

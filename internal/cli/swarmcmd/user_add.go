@@ -41,7 +41,8 @@ on the manager instead, needs no file, and connects to the socket of --user-sock
 
 To renew a certificate or change a grant, repeat the command with --replace and the whole
 grant. The former file then stops working.`,
-		Example: `  skep user add ci --role deployer --stack shop --network proxy --ports 8000-8099 -o ci.zip
+		Example: `  skep user add ci --role deployer --stack shop --network proxy \
+    --ports 8000-8099 -o ci.zip
   docker context import prod ci.zip
   skep user add ana --role viewer --uid ana`,
 		Args: cobra.ExactArgs(1),

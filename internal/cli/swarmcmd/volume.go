@@ -22,8 +22,16 @@ func newVolumeCommand() *cobra.Command {
 	return cmd
 }
 
+// withPlan adds the flags and the help of a command that loses writes.
+func withPlan(cmd *cobra.Command) *cobra.Command {
+	cmd.Long += "\n\nIn a terminal, the command shows what would be lost, and asks. In a project's directory, a volume may have its name " +
+		"in the Compose file."
+	command.AddPlanFlags(cmd)
+	return cmd
+}
+
 func newVolumeUseCommand() *cobra.Command {
-	return command.WithClient(&cobra.Command{
+	return command.WithClient(withPlan(&cobra.Command{
 		Use:   "use [flags] VOLUME NODE [OLDER_COPY]",
 		Short: "Make the copy of a volume on a node the current one",
 		Long: `Make the copy of a volume on a node the current one.
@@ -41,9 +49,17 @@ VOLUME may be the absolute path of a directory.`,
   skep volume use /srv/uploads n2
   skep volume use shop_db n2 shop_db.older-20270104-031500`,
 		Args: cobra.MatchAll(cobra.RangeArgs(2, 3), func(cmd *cobra.Command, args []string) error { return allVolumes(cmd, args[:1]) }),
-	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+	}), func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+		if err := expandNames(cmd, manager, args[:1]); err != nil {
+			return err
+		}
+		older := strings.TrimPrefix(strings.Join(args[2:], ""), args[1]+"/")
+		plan := dataPlan{names: args[:1], describe: describeUse(args[1], older)}
+		if goesOn, err := plan.confirm(cmd, manager); !goesOn {
+			return err
+		}
 		if len(args) == 3 {
-			return useOlderCopy(cmd.Context(), manager, args[0], args[1], strings.TrimPrefix(args[2], args[1]+"/"), cmd.OutOrStdout())
+			return useOlderCopy(cmd.Context(), manager, args[0], args[1], older, cmd.OutOrStdout())
 		}
 		return useVolume(cmd.Context(), manager, args[0], args[1], cmd.OutOrStdout())
 	})
@@ -69,7 +85,7 @@ func useVolume(ctx context.Context, manager *skepclient.Client, name, node strin
 	}
 	fmt.Fprintf(out, "The copy of %s on %s is the current one. Tasks that mount it run there.\n", name, node)
 	fmt.Fprintln(out, "No file was deleted; skep volume ls shows the other copies.")
-	staysAtHome := before.Current != nil && (before.Current.Node.Hostname == node || before.Current.Node.ID == node)
+	staysAtHome := before.Current != nil && isNode(before.Current.Node, node)
 	if s := before.Standby; s != nil && s.Node != nil && !s.Time.IsZero() && !staysAtHome {
 		fmt.Fprintf(out, "Warning: that is not the standby, which has the data of %s and may be newer. It becomes the "+
 			"volume %s. To go on with that, stop the service, and run skep volume use %s %s %[2]s\n",
@@ -82,7 +98,7 @@ func useVolume(ctx context.Context, manager *skepclient.Client, name, node strin
 }
 
 func newVolumeGiveUpCommand() *cobra.Command {
-	return command.WithClient(&cobra.Command{
+	return command.WithClient(withPlan(&cobra.Command{
 		Use:   "give-up [flags] VOLUME...",
 		Short: "Let a service start without the data of a volume",
 		Long: `Let a service start without the data of a volume.
@@ -96,7 +112,14 @@ VOLUME may be the absolute path of a directory. Its next task needs a node on wh
 directory is empty.`,
 		Example: `  skep volume give-up shop_db`,
 		Args:    cobra.MatchAll(cobra.MinimumNArgs(1), allVolumes),
-	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+	}), func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+		if err := expandNames(cmd, manager, args); err != nil {
+			return err
+		}
+		plan := dataPlan{names: args, describe: describeGiveUp}
+		if goesOn, err := plan.confirm(cmd, manager); !goesOn {
+			return err
+		}
 		for _, name := range args {
 			if err := manager.GiveUpVolume(cmd.Context(), name); err != nil {
 				return err

@@ -2,7 +2,6 @@ package swarmcmd
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -48,6 +47,9 @@ If the export breaks off, the exit status is 1, and an existing --output stays a
 			}
 		}
 		if err := allVolumes(cmd, names); err != nil {
+			return err
+		}
+		if err := expandNames(cmd, manager, names); err != nil {
 			return err
 		}
 		output, err := command.ArchiveOutputOf(cmd)
@@ -99,7 +101,7 @@ func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, n
 
 func newVolumeImportCommand() *cobra.Command {
 	var input, node, stack string
-	cmd := command.WithClient(&cobra.Command{
+	cmd := command.WithClient(withPlan(&cobra.Command{
 		Use:   "import [flags] VOLUME",
 		Short: "Replace the data of a volume by a tar archive",
 		Long: `Replace the data of a volume by a tar archive.
@@ -118,7 +120,10 @@ its name in the Compose file, or else by the service and the path that mount it.
   skep volume import --stack shop -i shop.tar
   restic dump latest shop_data.tar | skep volume import shop_data`,
 		Args: volumeFirst(1),
-	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+	}), func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+		if err := expandNames(cmd, manager, args); err != nil {
+			return err
+		}
 		in := cmd.InOrStdin()
 		if input != "" && input != "-" {
 			f, err := os.Open(input)
@@ -131,7 +136,7 @@ its name in the Compose file, or else by the service and the path that mount it.
 		if screen.IsTerminal(in) {
 			return errors.New("the archive would come from the terminal: redirect it, or use --input")
 		}
-		return importTar(cmd.Context(), manager, stack, args, node, in, cmd.OutOrStdout())
+		return importTar(cmd, manager, stack, args, node, in)
 	})
 	cmd.Flags().StringVarP(&input, "input", "i", "", "read this `FILE` instead of the standard input")
 	cmd.Flags().StringVar(&node, "node", "", "the hostname or ID of the `NODE` that becomes the home")
@@ -139,9 +144,9 @@ its name in the Compose file, or else by the service and the path that mount it.
 }
 
 // importTar imports the data of a stack, or without a stack the one volume in args.
-func importTar(
-	ctx context.Context, manager *skepclient.Client, stack string, args []string, node string, in io.Reader, out io.Writer,
-) (err error) {
+func importTar(cmd *cobra.Command, manager *skepclient.Client, stack string, args []string, node string, in io.Reader) (err error) {
+	ctx := cmd.Context()
+	out := cmd.OutOrStdout()
 	var size int64
 	if f, ok := in.(*os.File); ok {
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
@@ -152,6 +157,10 @@ func importTar(
 	if stack == "" {
 		sources = map[string]string{args[0]: args[0]}
 	} else if sources, in, err = sourcesToImport(ctx, manager, stack, in, out); err != nil {
+		return err
+	}
+	plan := dataPlan{names: slices.Sorted(maps.Keys(sources)), describe: describeImport}
+	if goesOn, err := plan.confirm(cmd, manager); !goesOn {
 		return err
 	}
 	progress := volumetext.NewProgress(out)
@@ -181,7 +190,7 @@ func printImported(progress *volumetext.Progress, name string, result volumestat
 
 func newVolumeFailoverCommand() *cobra.Command {
 	var stack string
-	cmd := command.WithClient(&cobra.Command{
+	cmd := command.WithClient(withPlan(&cobra.Command{
 		Use:   "failover [flags] VOLUME",
 		Short: "Continue from the standby of a volume",
 		Long: `Continue from the standby of a volume.
@@ -196,7 +205,14 @@ If none is lost, all data with a standby fails over.`,
 		Example: `  skep volume failover shop_data
   skep volume failover --stack shop`,
 		Args: volumeFirst(1),
-	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+	}), func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+		if err := expandNames(cmd, manager, args); err != nil {
+			return err
+		}
+		plan := dataPlan{stack: stack, names: args, describe: describeFailover(stack)}
+		if goesOn, err := plan.confirm(cmd, manager); !goesOn {
+			return err
+		}
 		if stack == "" {
 			used, err := manager.FailOver(cmd.Context(), args[0])
 			if err == nil {

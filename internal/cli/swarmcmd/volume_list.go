@@ -2,6 +2,8 @@ package swarmcmd
 
 import (
 	"encoding/json"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,10 +11,12 @@ import (
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 func newVolumeListCommand() *cobra.Command {
 	var asJSON, noSize bool
+	var stack string
 	cmd := command.WithClient(&cobra.Command{
 		Use:     "ls [flags]",
 		Aliases: []string{"list"},
@@ -32,6 +36,9 @@ not report it within 10 seconds.`,
 		if err != nil {
 			return err
 		}
+		if stack != "" {
+			list = slices.DeleteFunc(list, func(v volumestatus.Volume) bool { return !isOfStack(v, stack) })
+		}
 		if asJSON {
 			return json.NewEncoder(cmd.OutOrStdout()).Encode(command.NonNil(list))
 		}
@@ -39,5 +46,11 @@ not report it within 10 seconds.`,
 	})
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array")
 	cmd.Flags().BoolVar(&noSize, "no-size", false, "do not measure the volumes")
+	cmd.Flags().StringVar(&stack, "stack", "", "list only the data of this `STACK`")
 	return cmd
+}
+
+// isOfStack goes by the name of a volume if no record says which stack has written to it.
+func isOfStack(v volumestatus.Volume, stack string) bool {
+	return v.Stack == stack || v.Stack == "" && strings.HasPrefix(v.Name, stack+"_")
 }

@@ -24,7 +24,7 @@ import (
 func newVolumeMoveCommand() *cobra.Command {
 	var move volumeMove
 	var cancel bool
-	cmd := command.WithClient(&cobra.Command{
+	cmd := command.WithClient(withPlan(&cobra.Command{
 		Use:   "move [flags] VOLUME NODE",
 		Short: "Move a volume and its service to another node",
 		Long: `Move a volume and its service to another node.
@@ -50,19 +50,31 @@ each replica has for itself, and the data of services whose constraints exclude 
 			}
 			return volumeFirst(2)(cmd, args)
 		},
-	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
-		move.manager, move.out = manager, cmd.OutOrStdout()
-		switch {
-		case move.stack != "" && cancel:
-			return move.cancelStack(cmd.Context())
-		case move.stack != "":
-			move.node = args[0]
-			return move.gather(cmd.Context())
-		case cancel:
+	}), func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+		move.manager = manager
+		move.out = cmd.OutOrStdout()
+		if move.stack == "" {
+			if err := expandNames(cmd, manager, args[:1]); err != nil {
+				return err
+			}
 			move.name = args[0]
+		}
+		switch {
+		case cancel && move.stack != "":
+			return move.cancelStack(cmd.Context())
+		case cancel:
 			return move.cancel(cmd.Context())
 		}
-		move.name, move.node = args[0], args[1]
+		move.node = args[len(args)-1]
+		if move.replace || command.IsDryRun(cmd) { // any other move loses nothing
+			plan := dataPlan{stack: move.stack, names: args[:len(args)-1], describe: move.describe}
+			if goesOn, err := plan.confirm(cmd, manager); !goesOn {
+				return err
+			}
+		}
+		if move.stack != "" {
+			return move.gather(cmd.Context())
+		}
 		return move.run(cmd.Context())
 	})
 	flags := cmd.Flags()
@@ -71,6 +83,7 @@ each replica has for itself, and the data of services whose constraints exclude 
 	flags.BoolVar(&cancel, "cancel", false, "undo the move of VOLUME that is in progress; takes no NODE")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "detach")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "replace")
+	cmd.MarkFlagsMutuallyExclusive("cancel", "dry-run")
 	return withStack(cmd, &move.stack)
 }
 

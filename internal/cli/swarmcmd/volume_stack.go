@@ -20,11 +20,17 @@ import (
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-// withStack adds the flag --stack, which takes the place of the VOLUME arguments of a command.
+// withStack adds the flag --stack, which takes the place of the VOLUME arguments of a command. So does the project's folder.
 func withStack(cmd *cobra.Command, stack *string) *cobra.Command {
-	cmd.Flags().StringVar(stack, "stack", "", "take all data of this `STACK` instead of VOLUME")
+	cmd.Flags().StringVar(stack, "stack", "", "take all data of this `STACK` instead of VOLUME (default: that of the project here)")
 	checkVolumes := cmd.Args
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
+	cmd.Args = func(cmd *cobra.Command, args []string) (err error) {
+		lacksVolume := checkVolumes(cmd, args) != nil && checkVolumes(cmd, append([]string{"volume"}, args...)) == nil
+		if lacksVolume && !cmd.Flags().Changed("stack") {
+			if *stack, err = command.ProjectStack(cmd); err != nil {
+				return err
+			}
+		}
 		switch {
 		case *stack == "":
 			return checkVolumes(cmd, args)
@@ -38,6 +44,28 @@ func withStack(cmd *cobra.Command, stack *string) *cobra.Command {
 		return nil
 	}
 	return cmd
+}
+
+// expandNames replaces the names that the project here has for its volumes by those in the swarm. A name that a volume of the
+// swarm has stays as it is.
+func expandNames(cmd *cobra.Command, manager *skepclient.Client, names []string) error {
+	project, _ := command.Project(cmd) // a full name needs no readable project
+	if !slices.ContainsFunc(names, func(name string) bool { return slices.Contains(project.Volumes, name) }) {
+		return nil
+	}
+	all, err := manager.Volumes(cmd.Context(), false)
+	if err != nil {
+		return err
+	}
+	exists := func(name string) bool {
+		return slices.ContainsFunc(all, func(v volumestatus.Volume) bool { return v.Name == name })
+	}
+	for i, name := range names {
+		if full := project.Name + "_" + name; slices.Contains(project.Volumes, name) && !exists(name) && exists(full) {
+			names[i] = full
+		}
+	}
+	return nil
 }
 
 // gather moves all data of the stack to the node. A move takes the volume's whole group along. The moves run one after

@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing/fstest"
 
@@ -136,7 +138,9 @@ var ErrNoProject = errors.New("there is no compose.yaml in this directory or abo
 
 // Outline is what commands other than a deploy need to know of a project.
 type Outline struct {
-	Name string
+	// Volumes has the keys of the named volumes, in any order.
+	Volumes []string
+	Name    string
 	// Profiles has one profile of each service or job that has any, as it is written.
 	Profiles map[string]string
 }
@@ -154,6 +158,7 @@ func ReadOutline(ctx context.Context, o Options) (Outline, error) {
 		}
 		outline := Outline{Name: cmp.Or(o.Name, p.defaultName), Profiles: map[string]string{}}
 		for _, d := range p.documents {
+			outline.Volumes = slices.AppendSeq(outline.Volumes, maps.Keys(asMap(asMap(d.tree)["volumes"])))
 			for name, service := range servicesOf(d.tree) {
 				if profiles := asList(service["profiles"]); len(profiles) > 0 {
 					outline.Profiles[name] = pathOf(profiles[0], "")

@@ -233,6 +233,7 @@ func (t *Tracker) failure(s Snapshot, c counts, now time.Time) string {
 type counts struct {
 	wanted, ready, complete int
 	outdated                int             // tasks of an earlier version that are to keep running
+	notReached              int             // nodes of a global service that have only such a task; wanted lacks them
 	oldServing              int             // those of them that run
 	paused                  int             // like outdated, but on paused nodes, where an update does not replace them
 	stopping                int             // tasks that are to stop, but still run
@@ -245,6 +246,7 @@ type counts struct {
 
 func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 	newest := map[string]extension.Task{}
+	var withOldTask []string // replicas
 	for _, task := range byAge(s.Tasks) {
 		replica := replicaOf(s.Service, task)
 		known, isKnown := newest[replica]
@@ -263,6 +265,7 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 		case !isCurrent(s, task):
 			if IsLive(task) && s.Service.JobStatus == nil {
 				c.outdated++
+				withOldTask = append(withOldTask, replica)
 			}
 			if IsLive(task) && task.Status.State == swarm.TaskStateRunning {
 				c.oldServing++
@@ -295,6 +298,11 @@ func (t *Tracker) count(s Snapshot, now time.Time) (c counts) {
 		}
 	}
 	c.wanted = wanted(s.Service, len(newest))
+	for _, replica := range withOldTask {
+		if _, isReached := newest[replica]; !isReached && isGlobal(s.Service) {
+			c.notReached++
+		}
+	}
 	if c.ready+c.complete+starting >= c.wanted || c.outdated > 0 {
 		c.abandoned = nil
 	}
@@ -310,7 +318,7 @@ func (c counts) text(isJob bool) string {
 		text = fmt.Sprintf("%d/%d complete", c.complete, c.wanted)
 	}
 	if c.outdated > 0 {
-		text = fmt.Sprintf("%d serving, %d of %d updated", c.ready+c.oldServing, c.ready, c.wanted)
+		text = fmt.Sprintf("%d serving, %d of %d updated", c.ready+c.oldServing, c.ready, c.wanted+c.notReached)
 	}
 	if c.paused > 0 {
 		text += fmt.Sprintf(", warning: %d on paused nodes keep an earlier version", c.paused)

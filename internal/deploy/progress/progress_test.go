@@ -171,9 +171,9 @@ func TestObserve_waitsAWhileForOldTasksToStop(t *testing.T) {
 
 func TestObserve_showsOldTasks(t *testing.T) {
 	for tasks, want := range map[string]string{
-		"1:old 2:old":                "0/2 running, 2 with an earlier version, updating",
-		"1:stopping 2:old 1:running": "1/2 running, 1 with an earlier version, 1 stopping, updating",
-		"1:old 2:old 1:awaited":      "0/2 running, 2 with an earlier version, " + extension.Awaited.Message(),
+		"1:old 2:old":                "2 serving, 0 of 2 updated",
+		"1:stopping 2:old 1:running": "2 serving, 1 of 2 updated, 1 stopping",
+		"1:old 2:old 1:awaited":      "2 serving, 0 of 2 updated, " + extension.Awaited.Message(),
 	} {
 		s := snapshot(replicas(2, updated("updating")), tasks)
 		if got := progress.NewTracker(progress.Deployed, nil).Observe(s, time.Unix(1e9, 0)); got.Text != want {
@@ -205,5 +205,34 @@ func TestObserve_saysThatAJobWaitsForItsNode(t *testing.T) {
 	got := progress.NewTracker(progress.Deployed, nil).Observe(snapshot(replicas(1, job, once), "9:running"), time.Now())
 	if got.State != progress.Waiting || !strings.HasSuffix(got.Text, "--availability drain 9") {
 		t.Errorf("the status is %+v", got)
+	}
+}
+
+func TestObserve_countsAllNodesInTheUpdateOfAGlobalService(t *testing.T) {
+	s := snapshot(replicas(0, global, updated("updating")), "1:running 2:old 3:old")
+	if got := progress.NewTracker(progress.Deployed, nil).Observe(s, time.Unix(1e9, 0)); got.Text != "3 serving, 1 of 3 updated" {
+		t.Errorf("got %q", got.Text)
+	}
+}
+
+func TestObserve_awaitsAStopOnTheNodesThatAreUp(t *testing.T) {
+	stopped := func(s *swarm.Service) { s.Spec.Labels = map[string]string{"skep.stop": "true"} }
+	for tasks, want := range map[string]progress.Status{
+		"1:running 2:stopping":  {State: progress.Waiting, Text: "2 stopping"},
+		"1:shutdown 2:failed":   {State: progress.Done, Text: "stopped"},
+		"1:shutdown 9:stopping": {State: progress.Done, Text: "stopped, warning: 1 on nodes that are down end when those return"},
+	} {
+		if got := progress.NewTracker(progress.Unchanged, nil).Observe(snapshot(replicas(2, stopped), tasks), time.Unix(1e9, 0)); got != want {
+			t.Errorf("%s: got %+v, want %+v", tasks, got, want)
+		}
+	}
+}
+
+func TestObserve_doesNotBlameAStartForAnEarlierUpdate(t *testing.T) {
+	for _, state := range []swarm.UpdateState{swarm.UpdateStatePaused, swarm.UpdateStateRollbackCompleted} {
+		s := snapshot(replicas(1, updated(state)), "1:old")
+		if got := progress.NewTracker(progress.Started, nil).Observe(s, time.Unix(1e9, 0)); got.State != progress.Done {
+			t.Errorf("%s: got %+v", state, got)
+		}
 	}
 }

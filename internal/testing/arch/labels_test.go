@@ -11,7 +11,7 @@ import (
 // notLabels are names that start with "skep." and are index entries of tasks, or options of networks.
 var notLabels = []string{
 	"skep.answered", "skep.moves", "skep.restarts", "skep.update", "skep.vain",
-	"skep.patience", "skep.room", "skep.stopped", "skep.succeeds", "skep.unstarted", "skep.deferred", "skep.user-stop",
+	"skep.patience", "skep.room", "skep.stopped", "skep.succeeds", "skep.unstarted", "skep.deferred", "skep.user-stop", "skep.stack-events",
 	"skep.address", "skep.carrier", "skep.subnet", "skep.vni", "skep.lease", "skep.failed-over",
 	"skep.sock", "skep.directory", "skep.homes", "skep.left", "skep.away", "skep.drained", "skep.anonymous", "skep.content",
 	"skep.new-paths", "skep.handover", "skep.moved-data",

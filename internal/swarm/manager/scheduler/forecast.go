@@ -294,12 +294,14 @@ func (l nodeLoss) ofJob(job *swarmv1.Service) *verdict {
 	}
 	view := l.round.view
 	runsOnce := tasks.IsJob(job) && skeplabel.ScheduleOf(job.GetSpec()) == nil
-	if runsOnce || tasks.IsGlobal(job) || !tasks.NodeSuits(l.node, job) {
+	if runsOnce || tasks.IsGlobal(job) {
 		return nil
 	}
 	t := datagroup.NextTask(view, job, localvolume.FirstSlot(job))
 	site := new(tasksite.SiteFor(view, l.cs.volumeSettings, job, t))
-	if site.Required && site.Node != l.node.GetId() {
+	isHome := site.Required && site.Node == l.node.GetId()
+	isStoppedAtHome := isHome && skeplabel.IsStopped(job) // a drain leaves the data of a stopped service where it is
+	if site.Required && !isHome || !tasks.NodeSuits(l.node, job) && !isStoppedAtHome {
 		return nil
 	}
 	v := l.ofData(job, site)

@@ -43,3 +43,11 @@ func TestSet_logsEachProblemWhenItBegins(t *testing.T) {
 		}
 	}
 }
+
+func TestRemedyLines_putsEachAlternativeOnALine(t *testing.T) {
+	f := Finding{Remedy: "Start n1.example.org. You can wait; or go back: skep snapshot restore shop; or start empty."}
+	const want = "Start n1.example.org.|You can wait|Or go back: skep snapshot restore shop|Or start empty."
+	if got := strings.Join(f.RemedyLines(), "|"); got != want {
+		t.Errorf("got %q", got)
+	}
+}

@@ -55,8 +55,7 @@ func runScenarios(t *testing.T, scenarios []scenario) {
 					}
 				}
 				want(t, "notes", report.Notes, c.notes...)
-				aboutWireGuard := func(f finding.Finding) bool { return strings.Contains(f.Cause, "WireGuard") }
-				want(t, "unchecked", slices.DeleteFunc(report.Unchecked, aboutWireGuard), c.unchecked...)
+				want(t, "unchecked", report.Unchecked, c.unchecked...)
 			})
 		})
 	}
@@ -71,7 +70,7 @@ func TestExamine_findsNothingInAHealthySwarm(t *testing.T) {
 		}
 		want(t, "faults", report.Findings)
 		want(t, "notes", report.Notes)
-		want(t, "unchecked", report.Unchecked, "path: WireGuard was not probed")
+		want(t, "unchecked", report.Unchecked)
 		if len(report.Nodes) != 5 || !report.Swarm {
 			t.Fatalf("got %+v", report)
 		}
@@ -420,7 +419,7 @@ func TestExamine_doesTheSameWorkForEachNodeOfAnySwarm(t *testing.T) {
 			began := time.Now()
 			report := s.examine()
 			want(t, "faults", report.Findings)
-			want(t, "unchecked", report.Unchecked, "path: only 8 others", "path: WireGuard")
+			want(t, "unchecked", report.Unchecked, "path: only 8 others")
 			// A path gets 50 small and 10 large probes, and as many answers.
 			wanted := [3]int{size - 1, (size - 1) * managers, size * pathprobe.MaxPeers * 120}
 			got := [3]int{int(s.requests.Load()), int(s.connections.Load()), int(s.packets.Load())}

@@ -132,9 +132,21 @@ func TestExamine_saysWhatIsLostWithANode(t *testing.T) {
 		withShop(1, "id4", "id4")(s)
 		s.n(4).goDown()
 		const want = "To give the node up, and with it the only current copy of v1 and the writes to v0 that no standby has, " +
-			"run docker node rm id4."
+			"run docker node rm n4."
 		if remedy := s.examine().Findings[0].Remedy; !strings.HasSuffix(remedy, want) {
 			t.Errorf("got %q", remedy)
 		}
 	})
+}
+
+func TestExamine_namesANodeByItsIDIfItsHostnameWouldNotDo(t *testing.T) {
+	for _, hostname := range []string{"n5", "id5", "n4; reboot", "--force"} {
+		inSwarm(t, 5, 1, func(s *swarm) {
+			s.n(4).changeRecord(func(n *swarmv1.Node) { n.Description.Hostname = hostname })
+			s.n(4).goDown()
+			if remedy := s.examine().Findings[0].Remedy; !strings.HasSuffix(remedy, "docker node rm id4.") {
+				t.Errorf("%s: got %q", hostname, remedy)
+			}
+		})
+	}
 }

@@ -22,6 +22,7 @@ func (w swarm) addProtection(stack *swarmstatus.Stack, data []stackdata.Item) {
 	var homes []string // IDs
 	lacksStandby := false
 	isAway := false
+	hasSilentHome := false
 	for _, item := range data {
 		if item.Place != stackdata.AtHome || !item.NeedsHome || item.Record.Node.ID == "" {
 			continue
@@ -31,6 +32,7 @@ func (w swarm) addProtection(stack *swarmstatus.Stack, data []stackdata.Item) {
 		stack.Homes = lists.AppendNew(stack.Homes, words.Printable(home.String()))
 		lacksStandby = lacksStandby || records.StandbyOf(w.view, item.Name) == nil
 		isAway = isAway || home.Down || home.Removed || item.Record.State == localvolume.Missing
+		hasSilentHome = hasSilentHome || isSilent(w.nodes[home.ID])
 	}
 	slices.Sort(stack.Homes)
 	for _, m := range w.Nodes {
@@ -44,15 +46,18 @@ func (w swarm) addProtection(stack *swarmstatus.Stack, data []stackdata.Item) {
 		stack.Protection = markOutage(w.report.Outages[i])
 	case isAway:
 		stack.Protection = mark(swarmstatus.Bad, "DATA IS AWAY")
+	case hasSilentHome:
+		stack.Protection = mark(swarmstatus.Bad, "HOME DOES NOT ANSWER")
 	default:
 		stack.Protection = markWorstLoss(stack.Forecast, homes, lacksStandby)
 	}
 	if stack.Protection.Level != swarmstatus.Good {
 		return
 	}
-	if w.hasUncheckedService(stack, data) {
+	isIdle := stack.Running == 0 && len(stack.Forecast.Losses) == 0
+	if w.hasUncheckedService(stack, data) || isIdle && len(homes) > 0 {
 		stack.Protection = mark(swarmstatus.Warning, "NOT CHECKED: no task")
-	} else if stack.Running == 0 && len(stack.Forecast.Losses) == 0 {
+	} else if isIdle {
 		stack.Protection = mark(swarmstatus.Plain, "-")
 	}
 }

@@ -96,11 +96,15 @@ func markRelease(h history.History) swarmstatus.Mark {
 func (w swarm) addServices(stack *swarmstatus.Stack, services []*swarmv1.Service) {
 	worst := swarmstatus.Plain
 	stopped := 0
+	doubt := ""
 	for _, s := range services {
 		service := swarmstatus.Service{Name: records.NameOf(s), Tasks: w.markTasks(s), Nodes: w.nodesOf(s), Ports: portsOf(s)}
 		stack.Services = append(stack.Services, service)
 		if service.Tasks.Level == swarmstatus.Bad || worst == swarmstatus.Plain && service.Tasks.Level == swarmstatus.Warning {
 			worst = service.Tasks.Level
+		}
+		if w.runsOnSilentNode(s) {
+			doubt = "?"
 		}
 		if skeplabel.IsStopped(s) {
 			stopped++
@@ -114,9 +118,9 @@ func (w swarm) addServices(stack *swarmstatus.Stack, services []*swarmv1.Service
 	case stack.IsStopped:
 		stack.Tasks = mark(swarmstatus.Warning, "stopped")
 	case stopped > 0:
-		stack.Tasks = mark(worst, "%d/%d, %d stopped", stack.Running, stack.Desired, stopped)
+		stack.Tasks = mark(worst, "%d/%d%s, %d stopped", stack.Running, stack.Desired, doubt, stopped)
 	default:
-		stack.Tasks = mark(worst, "%d/%d", stack.Running, stack.Desired)
+		stack.Tasks = mark(worst, "%d/%d%s", stack.Running, stack.Desired, doubt)
 	}
 }
 
@@ -136,13 +140,20 @@ func (w swarm) markTasks(s *swarmv1.Service) swarmstatus.Mark {
 		return mark(swarmstatus.Bad, "%s", text)
 	case counts.Running < counts.Desired:
 		return mark(swarmstatus.Warning, "%s", text)
-	}
-	for t := range w.view.Tasks.ByService(s.GetId()) {
-		if m := w.nodes[t.GetNodeId()]; tasks.Running(t) && isSilent(m) && !m.Down {
-			return mark(swarmstatus.Warning, "%s, unconfirmed", text)
-		}
+	case w.runsOnSilentNode(s):
+		return mark(swarmstatus.Warning, "%s?", text)
 	}
 	return mark(swarmstatus.Plain, "%s", text)
+}
+
+// runsOnSilentNode reports whether a task counts as running only because its node does not count as down yet.
+func (w swarm) runsOnSilentNode(s *swarmv1.Service) bool {
+	for t := range w.view.Tasks.ByService(s.GetId()) {
+		if m := w.nodes[t.GetNodeId()]; tasks.Wanted(t) && tasks.Running(t) && isSilent(m) && !m.Down {
+			return true
+		}
+	}
+	return false
 }
 
 func (w swarm) markJob(job *swarmv1.Service, hasFault bool) swarmstatus.Mark {

@@ -46,14 +46,19 @@ type Message struct {
 }
 
 // Forms lists the URLs that Parse accepts.
-const Forms = `  mail       smtp://USER:PASSWORD@HOST:587?from=ADDRESS&to=ADDRESS,ADDRESS (smtps:// for port 465)
+const Forms = `  mail       smtp://USER:PASSWORD@HOST:587?from=ADDRESS&to=ADDRESS,ADDRESS
+             (smtps:// for port 465)
   Slack      https://hooks.slack.com/services/...
   Discord    https://discord.com/api/webhooks/...
-  Teams      https://HOST/.../workflows/ID/triggers/manual/paths/invoke?..., or teams+https://... for another URL
+  Teams      https://HOST/.../workflows/ID/triggers/manual/paths/invoke?...,
+             or teams+https://... for another URL
   Telegram   https://api.telegram.org/botTOKEN/sendMessage?chat_id=CHAT
-  Gotify     https://HOST/message?token=TOKEN, or gotify+https://... for another URL
-  ntfy       https://ntfy.sh/TOPIC, or ntfy+https://HOST/TOPIC for your own server
-  webhook    any other http:// or https:// URL, which gets JSON; only this form can be a heartbeat`
+  Gotify     https://HOST/message?token=TOKEN,
+             or gotify+https://... for another URL
+  ntfy       https://ntfy.sh/TOPIC,
+             or ntfy+https://HOST/TOPIC for your own server
+  webhook    any other http:// or https:// URL, which gets JSON;
+             only this form can be a heartbeat`
 
 var errForm = errors.New("write the URL in one of these forms, with %XX for special characters in a password:\n" + Forms)
 

@@ -1,0 +1,162 @@
+package swarmcmd
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/screen"
+	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
+)
+
+// This file has the plans of the commands that lose writes. A plan says what would be lost. The managers make their checks
+// only when the command goes on, and refuse it before they change anything.
+
+// dataPlan is the plan for some volumes, or else for those of a stack.
+type dataPlan struct {
+	stack string
+	names []string
+	// describe returns the plan's sentences about one volume. all has the volumes of the swarm.
+	describe func(v volumestatus.Volume, all []volumestatus.Volume) (string, error)
+}
+
+// confirm shows the plan in a terminal and for a dry run, and asks. It reports whether the command is to go on.
+func (p dataPlan) confirm(cmd *cobra.Command, manager *skepclient.Client) (goesOn bool, _ error) {
+	if !command.CanAsk(cmd) && !command.IsDryRun(cmd) {
+		return true, nil
+	}
+	all, err := manager.Volumes(cmd.Context(), false)
+	if err != nil {
+		return false, err
+	}
+	var lines []string
+	for _, v := range p.selectFrom(all) {
+		line, err := p.describe(v, all)
+		if err != nil {
+			return false, err
+		}
+		lines = append(lines, words.Printable(line))
+	}
+	if len(lines) == 0 {
+		return false, fmt.Errorf("stack %s is not deployed, or has no data on a node; see skep volume ls", p.stack)
+	}
+	out := screen.New(cmd.OutOrStdout())
+	for _, line := range lines {
+		out.Paragraph("- ", line)
+	}
+	if command.IsDryRun(cmd) {
+		return false, nil
+	}
+	err = command.Confirm(cmd, fmt.Sprintf("This changes the swarm at %s.", manager))
+	return err == nil, err
+}
+
+// selectFrom returns the plan's volumes. One that the swarm does not know has only its name.
+func (p dataPlan) selectFrom(all []volumestatus.Volume) (selected []volumestatus.Volume) {
+	for _, name := range p.names {
+		if i := slices.IndexFunc(all, func(v volumestatus.Volume) bool { return v.Name == name }); i >= 0 {
+			selected = append(selected, all[i])
+		} else {
+			selected = append(selected, volumestatus.Volume{Name: name})
+		}
+	}
+	for _, v := range all {
+		if p.stack != "" && v.Stack == p.stack && len(v.Services) > 0 {
+			selected = append(selected, v)
+		}
+	}
+	return selected
+}
+
+func checkKnown(v volumestatus.Volume) error {
+	if v.State == "" {
+		return fmt.Errorf("the swarm has no local volume %s; see skep volume ls", v.Name)
+	}
+	return nil
+}
+
+// fateOfCurrent says what becomes of the current copy of a volume when another one takes its place.
+func fateOfCurrent(v volumestatus.Volume) string {
+	if v.Current == nil {
+		return ""
+	}
+	return fmt.Sprintf(" Its present data on %s becomes an older copy, and its services lose what only that has.", v.Current.Node)
+}
+
+// describeFailover returns dataPlan.describe for skep volume failover. If a stack has lost data, its other data stays.
+func describeFailover(stack string) func(volumestatus.Volume, []volumestatus.Volume) (string, error) {
+	isLost := func(v volumestatus.Volume) bool {
+		return stack != "" && v.Stack == stack && len(v.Services) > 0 && v.IsLost()
+	}
+	return func(v volumestatus.Volume, all []volumestatus.Volume) (string, error) {
+		s := v.Standby
+		if !s.HasCopy() || v.Current == nil {
+			return v.Name + " has no standby with a complete copy, so it cannot fail over.", checkKnown(v)
+		}
+		data := v.Name
+		if stack == "" && len(s.Volumes) > 1 {
+			data = "The data of " + words.List(s.Volumes)
+		}
+		switch {
+		case v.IsLost():
+			return fmt.Sprintf("%s continues on %s as it was at %s. The later writes on %s are lost.", data, s.Node, s.TimeText(), v.Current.Node), nil
+		case slices.ContainsFunc(all, isLost):
+			return fmt.Sprintf("%s stays on %s, which is up.", data, v.Current.Node), nil
+		}
+		return fmt.Sprintf("%s leaves %s, and continues on %s. If a last sync fails, the writes after %s are lost.",
+			data, v.Current.Node, s.Node, s.TimeText()), nil
+	}
+}
+
+func describeImport(v volumestatus.Volume, _ []volumestatus.Volume) (string, error) {
+	return v.Name + " gets the data of the archive." + fateOfCurrent(v), nil
+}
+
+func describeGiveUp(v volumestatus.Volume, _ []volumestatus.Volume) (string, error) {
+	return v.Name + " starts empty with its next task." + fateOfCurrent(v), checkKnown(v)
+}
+
+// describeUse returns dataPlan.describe for skep volume use. older may be empty.
+func describeUse(node, older string) func(volumestatus.Volume, []volumestatus.Volume) (string, error) {
+	return func(v volumestatus.Volume, _ []volumestatus.Volume) (string, error) {
+		if older != "" {
+			return fmt.Sprintf("%s gets the data of %s on %s.%s", v.Name, older, node, fateOfCurrent(v)), nil
+		}
+		if v.Current != nil && isNode(v.Current.Node, node) {
+			return fmt.Sprintf("%s stays on %s.", v.Name, node), nil
+		}
+		return fmt.Sprintf("%s continues with its copy on %s.%s", v.Name, node, fateOfCurrent(v)), nil
+	}
+}
+
+func isNode(n volumestatus.Node, name string) bool { return n.Hostname == name || n.ID == name }
+
+// describe is dataPlan.describe for skep volume move. Only the managers know which other volumes move along, so it names all
+// that might.
+func (m *volumeMove) describe(v volumestatus.Volume, all []volumestatus.Volume) (string, error) {
+	if err := checkKnown(v); err != nil {
+		return "", err
+	}
+	if v.Current == nil || isNode(v.Current.Node, m.node) {
+		return v.Name + " stays where it is.", nil
+	}
+	text := fmt.Sprintf("%s moves from %s to %s. Its tasks stop for a moment.", v.Name, v.Current.Node, m.node)
+	if !m.replace {
+		return text, nil
+	}
+	isOnTarget := func(c *volumestatus.Copy) bool { return isNode(c.Node, m.node) }
+	for _, other := range all {
+		switch {
+		case !slices.ContainsFunc(slices.Concat(other.Copies, other.Unrecorded), isOnTarget):
+		case other.Name == v.Name:
+			text += fmt.Sprintf(" What %s has in it now is REPLACED.", m.node)
+		case m.stack == "" && other.Current != nil && other.Current.Node.ID == v.Current.Node.ID:
+			text += fmt.Sprintf(" If %s moves along, what %s has in that is REPLACED.", other.Name, m.node)
+		}
+	}
+	return text, nil
+}
