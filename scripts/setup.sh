@@ -14,7 +14,7 @@ set -eu
 if [ "${1:-}" = conda ]; then
 	dir=${SKEP_CONDA:-/var/cache/skep/conda}
 	missing=""
-	for package in docker-compose=5 traefik=3 opentofu=1 terraform-provider-docker=4 consul=1 actionlint=1 restic=0 seaweedfs=4; do
+	for package in docker-compose=5 traefik=3 opentofu=1 terraform-provider-docker=4 consul=1 actionlint=1 restic=0 seaweedfs=4 postgresql=17; do
 		ls "$dir/conda-meta/${package%=*}-${package#*=}".* >/dev/null 2>&1 || missing="$missing $package"
 	done
 	[ -n "$missing" ] || exit 0

@@ -120,8 +120,7 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 func (f *snapshotRestoreFlags) printNextSteps(ctx context.Context, api *skepclient.Client, out *volumetext.Progress) {
 	if as := f.request.As; as != "" {
 		out.Printf("Look at the rehearsal with skep forward --stack %s SERVICE PORT, or skep run --stack %[1]s SERVICE COMMAND.", as)
-		out.Printf("Remove it with docker stack rm %s. Its data stays, as skep volume ls shows: remove volumes with docker volume rm, "+
-			"and directories on their node.", as)
+		out.Printf("Remove it with skep down --volumes --stack %s. That lists its directories, which you remove on their node.", as)
 		return
 	}
 	if f.request.From == nil {
