@@ -39,6 +39,14 @@ func (h *handler) historyOf(ctx context.Context, v *model.View, stack string) *s
 	return &stackHistory{History: found}
 }
 
+// userName returns the user of a deploy. The managers record clients of their socket by number.
+func userName(recorded string) string {
+	if recorded == "uid 0" {
+		return "root"
+	}
+	return recorded
+}
+
 func outcomeState(o history.Outcome) state {
 	switch o {
 	case history.OK:

@@ -55,7 +55,6 @@ type cell struct {
 // spread summarizes the task counts of schedulable nodes.
 type spread struct {
 	Least, Most int
-	Median      float64
 	Uneven      bool
 	Low, High   []cell // nodes with the fewest and most tasks
 }
@@ -169,7 +168,6 @@ func spreadOf(nodes []tile, cells []cell) (s spread) {
 	}
 	slices.SortStableFunc(usable, func(a, b cell) int { return cmp.Compare(a.Running, b.Running) })
 	s.Least, s.Most = usable[0].Running, usable[len(usable)-1].Running
-	s.Median = float64(usable[(len(usable)-1)/2].Running+usable[len(usable)/2].Running) / 2
 	s.Uneven = s.Most > 3 && s.Most > 2*max(s.Least, 1)
 	few := min(3, len(usable)/2)
 	s.Low, s.High = usable[:few], slices.Clone(usable[len(usable)-few:])

@@ -124,7 +124,7 @@ func TestPages_sayThatSumsCoverOnlyTheStacksOfTheUser(t *testing.T) {
 		for _, path := range []string{"/", "/nodes", "/nodes/shop-1", "/networks", "/volumes"} {
 			body := get(t, New(newFakeFeed(v), Options{}), path).Body.String()
 			limited := stacks != nil
-			if strings.Contains(body, "only your stacks") != limited || limited && strings.Contains(body, "median") {
+			if strings.Contains(body, "only your stacks") != limited || limited && strings.Contains(body, "tasks on a node") {
 				t.Errorf("%s for the stacks %q:\n%s", path, stacks, body)
 			}
 		}
@@ -145,13 +145,6 @@ func TestPages_highlightTheImageNoticeOfARunningTask(t *testing.T) {
 }
 
 func TestOverview_hasExactNumbers(t *testing.T) {
-	tiles := []tile{{Running: 3}, {Running: 6}}
-	for i := range tiles {
-		tiles[i].Node = &model.Node{State: "ready", Availability: "active"}
-	}
-	if s := spreadOf(tiles, cellsOf(tiles)); s.Median != 4.5 {
-		t.Errorf("the median of 3 and 6 is %v", s.Median)
-	}
 	if got := formatCPUs(0.01 + 0.02); got != "0.03" {
 		t.Errorf("0.03 CPUs are shown as %s", got)
 	}

@@ -41,6 +41,7 @@ func functions() template.FuncMap {
 		"placeOf":        placeOf,
 		"eventAddress":   eventAddress,
 		"hasNodes":       hasNodes,
+		"userName":       userName,
 		"why":            why,
 		"join":           func(all []string) string { return strings.Join(all, ", ") },
 	}
