@@ -114,9 +114,9 @@ func TestStatus_leavesOutWhatTheViewKnowsBetter(t *testing.T) {
 
 func TestStatus_showsTheFaultOfAServiceThatLooksWell(t *testing.T) {
 	v := swarmOf(1)
-	v.Services = []*model.Service{{Name: "up", Desired: 1, Running: 1}, {Name: "down", Desired: 1}}
+	v.Services = []*model.Service{{Name: "up", Desired: 1, Running: 1}, {Name: "down", Desired: 1}, {Name: "stopped", Stopped: true}}
 	var report doctorreport.Report
-	for _, name := range []string{"up", "down", "removed"} {
+	for _, name := range []string{"up", "down", "removed", "stopped"} {
 		report.Findings = append(report.Findings, finding.Finding{Check: finding.Replicas, Subject: finding.OfService(name)})
 	}
 	s := result{}.next(report, nil, v, time.Now()).statusFor(v, time.Now())

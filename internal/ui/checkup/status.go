@@ -50,6 +50,9 @@ func (r result) next(found doctorreport.Report, err error, v *model.View, now ti
 func calmServices(v *model.View) map[string]bool {
 	calm := map[string]bool{}
 	for _, s := range v.Services {
+		if s.Stopped {
+			continue // a fault from before the stop has ended
+		}
 		isPaused := s.Update != nil && s.Update.Paused()
 		calm[finding.OfService(s.Name)] = s.Problem == "" && s.Running+s.Finished >= s.Desired && !isPaused
 	}

@@ -112,6 +112,9 @@ var choices = map[string]string{
 	skeplabel.LocalImage + "=true":  "If the swarm has the image, the registry is not asked for a newer one.",
 	skeplabel.LocalImage + "=false": "The registry is asked for the image, unless that was built or loaded here.",
 
+	skeplabel.Stop + "=true":  "It is stopped, and runs no tasks until skep start.",
+	skeplabel.Stop + "=false": "It is not stopped.",
+
 	skeplabel.Socket + "=read":    "A mount of docker.sock leads to a socket that only reads.",
 	skeplabel.Socket + "=cluster": "A mount of docker.sock reaches all nodes, so tasks run only on managers.",
 	skeplabel.Socket + "=engine":  "A mount of docker.sock leads to the node's plain engine instead of skep.",

@@ -27,6 +27,7 @@ func convertService(s *swarm.Service, networkNames map[string]string, isSkep boo
 		ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[stackLabel], Labels: s.Spec.Labels,
 		Created: s.CreatedAt, Updated: s.UpdatedAt, Mode: modeOf(s.Spec.Mode), Ports: portsOf(s, isSkep),
 	}
+	out.Stopped = isSkep && skeplabel.HasStop(s.Spec.Labels)
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		out.Image = c.Image
 		for _, r := range c.Secrets {
@@ -145,6 +146,12 @@ func (c *cluster) fullService(s *serviceState) *Service {
 		}
 	}
 	out.History = c.historyOf(s)
+	out.Stopped = out.Stopped && out.Running == 0 // older managers ignore the label
+	if out.Stopped {
+		out.Desired = 0
+		s.expires = time.Time{}
+		return &out
+	}
 	var worst problem
 	worst, s.expires = problemOf(&out, states, time.Now())
 	out.Problem, out.Cause, out.Pending = worst.reason, worst.cause, worst.pending

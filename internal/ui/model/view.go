@@ -98,6 +98,8 @@ type Service struct {
 	Pending                bool   // Problem is that of a task that waits, and not a failure
 
 	Cause *swarmv1.Cause // of Problem; may be nil
+	// Stopped is set if no task runs because of skep stop. The service then desires none, and has no Problem.
+	Stopped bool
 
 	Finished         int // replicas that have exited with 0, and are not meant to start again
 	Ports            []string

@@ -142,7 +142,7 @@ func troubleState(s *model.Service) state {
 	hasEnded := len(s.Tasks) > 0 && !slices.ContainsFunc(s.Tasks, (*model.Task).Active)
 	switch {
 	case hasEnded && s.Problem == "": // between two attempts, a crash loop of skep has no active task either
-		return state{model.Failed, "stopped"}
+		return state{model.Failed, "ended"}
 	case s.Pending:
 		out := state{model.Failed, "degraded"}
 		if s.Running == 0 {
@@ -166,6 +166,9 @@ func troubleState(s *model.Service) state {
 // problemOf returns what is wrong with a service, if anything is.
 func problemOf(s *model.Service) (problem, bool) {
 	p := problem{Kind: "service", ID: s.ID, Name: s.Name, Address: "/services/" + s.ID}
+	if s.Stopped {
+		return p, false
+	}
 	p.State, p.Reason = troubleState(s), reasonOf(s.Cause, s.Problem)
 	var summary []string
 	n := missing(s)
@@ -262,6 +265,8 @@ func serviceState(s *model.Service) problem {
 		return p
 	}
 	switch {
+	case s.Stopped:
+		return problem{State: state{model.Inactive, "stopped"}}
 	case s.DataNotices > 0:
 		return problem{State: state{model.Healthy, "running"}, Reason: reason{Sentence: dataAtRisk}}
 	case s.ImageNotices > 0:

@@ -48,6 +48,9 @@ func serviceOf(s *model.Service, q query, now time.Time) service {
 // troublesOf groups the tasks that wait or have failed lately by reason. Failures come first, then the
 // most frequent reasons.
 func troublesOf(s *model.Service, now time.Time) []trouble {
+	if s.Stopped {
+		return nil
+	}
 	groups := make(map[reason]*trouble)
 	for _, t := range s.Tasks {
 		waits := t.Active() && !t.Running()

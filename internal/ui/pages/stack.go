@@ -150,15 +150,23 @@ func sortedStacks(stacks map[string]*stack) []*stack {
 // stackState returns the worst state of the services, with the number of those that the first page lists.
 func stackState(s *stack) state {
 	counts := map[model.Health]int{}
+	stopped := 0
 	for _, service := range s.Services {
 		counts[serviceState(service).State.Health]++
+		if service.Stopped {
+			stopped++
+		}
 	}
 	switch {
+	case stopped == len(s.Services):
+		return state{model.Inactive, "stopped"}
 	case counts[model.Failed] > 0:
 		troubled := counts[model.Failed] + counts[model.Waiting]
 		return state{model.Failed, plural(troubled, "service has a problem", "services have problems")}
 	case counts[model.Waiting] > 0:
 		return state{model.Waiting, plural(counts[model.Waiting], "service is not ready", "services are not ready")}
+	case s.Running > 0 && stopped > 0:
+		return state{model.Healthy, fmt.Sprintf("running, %d stopped", stopped)}
 	case s.Running > 0:
 		return state{model.Healthy, "running"}
 	}

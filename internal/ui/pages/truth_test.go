@@ -23,7 +23,7 @@ func TestServiceState_saysWhatItsTasksDo(t *testing.T) {
 	}{
 		{"pending", service{Desired: 1, Problem: "no node", Pending: true, Tasks: tasks("pending", "running", "no node")}},
 		{"failing", service{Desired: 1, Problem: "exit 1", Tasks: tasks("ready", "ready", "")}},
-		{"stopped", service{Desired: 1, Tasks: tasks("complete", "shutdown", "")}},
+		{"ended", service{Desired: 1, Tasks: tasks("complete", "shutdown", "")}},
 		{"complete", service{Desired: 1, Finished: 1, Tasks: tasks("complete", "shutdown", "")}},
 		{"starting", service{Desired: 1}},
 		{"no tasks", service{}},
