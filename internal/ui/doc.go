@@ -3,6 +3,7 @@
 //
 //   - model follows the cluster, and keeps a View of it,
 //   - usage measures what containers use, and checkup asks for the findings of skep doctor,
+//   - ondemand repeats expensive requests, such as that of skep status, while a page shows their answers,
 //   - guard admits only the user's browser,
 //   - pages renders views as HTML, and keeps open pages current,
 //   - actions changes services, nodes and other objects, after showing what will happen,

@@ -3,6 +3,7 @@ package ui
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/skep/skep/internal/ui/actions"
 	"github.com/skep/skep/internal/ui/checkup"
@@ -10,9 +11,16 @@ import (
 	"github.com/skep/skep/internal/ui/definition"
 	"github.com/skep/skep/internal/ui/deployments"
 	"github.com/skep/skep/internal/ui/model"
+	"github.com/skep/skep/internal/ui/ondemand"
 	"github.com/skep/skep/internal/ui/pages"
 	"github.com/skep/skep/internal/ui/streams"
 	"github.com/skep/skep/internal/ui/usage"
+)
+
+const (
+	// For each status, the manager asks every node.
+	statusInterval = 5 * time.Second
+	statusTimeout  = 5 * time.Second
 )
 
 // assemble returns the handler of all pages, and the functions that keep their data current until their context
@@ -30,9 +38,10 @@ func assemble(config Config, root string) (http.Handler, []func(context.Context)
 	mux.Handle("/secrets/{ref}", contents)
 	mux.Handle("/configs/{ref}", contents)
 	deployer := deployments.New(config.API)
+	status := ondemand.New(config.API.Status, statusInterval, statusTimeout)
 	mux.Handle("/", pages.New(feed, pages.Options{
 		Root: root, ReadOnly: config.ReadOnly, Usage: sampler, Doctor: doctor, Deployments: deployer,
-		Definitions: definition.NewSource(config.API),
+		Definitions: definition.NewSource(config.API), Status: status,
 	}))
-	return mux, []func(context.Context) error{feed.Run, sampler.Run, doctor.Run, deployer.Run}
+	return mux, []func(context.Context) error{feed.Run, sampler.Run, doctor.Run, deployer.Run, status.Run}
 }

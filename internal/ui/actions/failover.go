@@ -20,7 +20,7 @@ func failOverStack(_ context.Context, t *target) (*plan, error) {
 		}
 	}
 	if p.State = fingerprint(p.Effects); !data.CanFailOver {
-		p.Refused = "A failover needs a home that is lost, and a complete copy on a node that is up. For directories, it needs an admin."
+		p.Refused = "A failover needs a home that is lost, and a complete standby on a node that is up. For directories, it needs an admin."
 	}
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) {
 		_, err := t.api.FailOverStack(ctx, t.id)

@@ -19,5 +19,5 @@ func TestFailOver_statesItsConsequence(t *testing.T) {
 		})
 	}
 	wantDialogs(t, pageWith(volumestatus.Failover), map[string][]string{action: {"will lose an hour", "Make sure that n2 is off"}})
-	wantRefusals(t, pageWith(volumestatus.GiveUp), map[string]string{action: "a complete copy"})
+	wantRefusals(t, pageWith(volumestatus.GiveUp), map[string]string{action: "a complete standby"})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/model/swarmstatus"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -44,17 +45,24 @@ func New(feed model.Feed, client *skepclient.Client) *Examiner {
 // Changed returns a channel that is closed at the end of the next examination.
 func (e *Examiner) Changed() <-chan struct{} { return e.changed.Next() }
 
-// Status returns what the last examination adds to a view, and asks for further ones. It does not block. The result is
-// nil if the Examiner is, if the manager is not skep, or if the user is no admin.
-func (e *Examiner) Status(v *model.View) *Status {
+// Status returns what the last examination and the answer of skep status add to a view, and asks for further
+// examinations. It does not block. Only admins of a swarm of skep get examinations. e and current may be nil. The result
+// is nil if there is neither source.
+func (e *Examiner) Status(v *model.View, current *swarmstatus.Status) *Status {
 	if e == nil || !canExamine(v) {
-		return nil
+		if current == nil {
+			return nil
+		}
+		s := result{}.updatedBy(current, v).statusFor(v, time.Now())
+		s.Pending = false
+		s.Interval = 0
+		return s
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.wantedAt = time.Now()
 	e.wanted.Notify()
-	return e.last.statusFor(v, e.wantedAt)
+	return e.last.updatedBy(current, v).statusFor(v, e.wantedAt)
 }
 
 func canExamine(v *model.View) bool { return v.Skep && v.Allows(access.Admin) }

@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/doctorreport"
 	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/swarmstatus"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -74,7 +75,7 @@ func TestExaminer_asksAtIntervalsOnlyWhileAPageIsOpen(t *testing.T) {
 			}
 			began := time.Now()
 			for ; time.Since(began) < time.Hour-10*time.Second; <-time.After(7 * time.Second) {
-				if s := e.Status(view); (s == nil) != (want == 0) {
+				if s := e.Status(view, nil); (s == nil) != (want == 0) {
 					t.Fatalf("the status is %+v", s)
 				}
 			}
@@ -84,7 +85,7 @@ func TestExaminer_asksAtIntervalsOnlyWhileAPageIsOpen(t *testing.T) {
 			if <-time.After(5 * time.Hour); count.Load() > want+1 {
 				t.Errorf("%d examinations after the page was closed", count.Load()-want)
 			}
-			if s := e.Status(view); s != nil && (!s.Pending || len(s.Faults) != 1 || !s.Faults[0].Since.Equal(began)) {
+			if s := e.Status(view, nil); s != nil && (!s.Pending || len(s.Faults) != 1 || !s.Faults[0].Since.Equal(began)) {
 				t.Errorf("hours later, the status is %+v", s)
 			}
 		})
@@ -100,7 +101,7 @@ func TestStatus_leavesOutWhatTheViewKnowsBetter(t *testing.T) {
 		{Check: finding.Quorum, Node: "n1"}, {Check: finding.Node, Node: "n3", Cause: "It is locked."},
 	}}, nil, then, now)
 	s := r.statusFor(later, now)
-	if s.Pending || len(s.Faults) != 1 || s.Faults[0].Node != "n3" || s.Remedies["n1"] != "Start it." {
+	if s.Pending || len(s.Faults) != 1 || s.Faults[0].Node != "n3" || s.Remedies["n1"][0] != "Start it." {
 		t.Errorf("the status is %+v", s)
 	}
 	r = r.next(doctorreport.Report{}, errors.New("timeout"), later, now.Add(time.Minute))
@@ -122,5 +123,21 @@ func TestStatus_showsTheFaultOfAServiceThatLooksWell(t *testing.T) {
 	s := result{}.next(report, nil, v, time.Now()).statusFor(v, time.Now())
 	if len(s.Faults) != 1 || s.Faults[0].Subject != "service up" {
 		t.Errorf("the faults are %+v", s.Faults)
+	}
+}
+
+func TestStatus_prefersTheAnswerOfSkepStatus(t *testing.T) {
+	v := swarmOf(2)
+	began := time.Now().Add(-time.Minute)
+	r := result{}.next(doctorreport.Report{Findings: []finding.Finding{
+		{Check: finding.Volume, Cause: "ended"}, {Check: finding.Clock, Cause: "old"}, {Check: finding.Path, Cause: "probed"},
+	}}, nil, v, began)
+	current := &swarmstatus.Status{Faults: []finding.Finding{{Check: finding.Clock, Cause: "new"}}}
+	faults := r.updatedBy(current, v).statusFor(v, time.Now()).Faults
+	if len(faults) != 2 || faults[0].Cause != "new" || faults[1].Cause != "probed" {
+		t.Fatalf("the faults are %+v", faults)
+	}
+	if !faults[0].Since.Equal(began) || !current.Faults[0].Since.IsZero() {
+		t.Errorf("the fault begins at %v, and in the shared status at %v", faults[0].Since, current.Faults[0].Since)
 	}
 }

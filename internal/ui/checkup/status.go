@@ -1,10 +1,12 @@
 package checkup
 
 import (
+	"slices"
 	"time"
 
 	"github.com/skep/skep/internal/swarm/model/doctorreport"
 	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/swarmstatus"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -12,25 +14,26 @@ import (
 type Status struct {
 	// Pending is set until an examination has ended, and again if the last one is long ago.
 	Pending  bool
-	Failure  string    // why the last examination has failed; "" if it has not
-	Failed   time.Time // when it has
-	Examined time.Time // the end of the last one that has not failed; zero if there is none
-	Interval time.Duration
+	Failure  string        // why the last examination has failed; "" if it has not
+	Failed   time.Time     // when it has
+	Examined time.Time     // the end of the last one that has not failed; zero if there is none
+	Interval time.Duration // between two examinations; zero if the user gets none
 
 	Faults []finding.Finding // without those that the view has, too
-	// Remedies are for nodes that the view has as not ready, by name.
-	Remedies          map[string]string
-	Advice, Unchecked int // numbers of findings
+	Advice []finding.Finding
+	// Remedies has the lines of the remedy for each node that the view has as not ready, by name.
+	Remedies  map[string][]string
+	Unchecked int // number of findings
 }
 
 // result is what the examinations so far have found. It is immutable.
 type result struct {
-	examined, failed  time.Time
-	failure           string
-	faults            []finding.Finding
-	advice, unchecked int
-	down              map[string]bool // names of the nodes that were not ready
-	calm              map[string]bool // see calmServices
+	examined, failed time.Time
+	failure          string
+	faults, advice   []finding.Finding
+	unchecked        int
+	down             map[string]bool // names of the nodes that were not ready
+	calm             map[string]bool // see calmServices
 }
 
 // next returns the result after another examination. If that has failed, the former faults stay.
@@ -41,9 +44,42 @@ func (r result) next(found doctorreport.Report, err error, v *model.View, now ti
 	}
 	finding.KeepStarts(found.Findings, r.faults, now) // only the leader remembers them
 	return result{
-		examined: now, faults: found.Findings, advice: len(found.Notes), unchecked: len(found.Unchecked),
+		examined: now, faults: found.Findings, advice: found.Notes, unchecked: len(found.Unchecked),
 		down: downNodes(v), calm: calmServices(v),
 	}
+}
+
+// updatedBy returns the result with the findings of a status, which is newer. current may be nil.
+func (r result) updatedBy(current *swarmstatus.Status, v *model.View) result {
+	if current == nil {
+		return r
+	}
+	r.faults = merge(current.Faults, r.faults)
+	r.advice = merge(current.Advice, r.advice)
+	r.down = downNodes(v)
+	r.calm = calmServices(v)
+	return r
+}
+
+// checksWithoutProbes are the kinds of findings that a status has all of. For the others, an examination may find more.
+var checksWithoutProbes = []finding.Check{
+	finding.Node, finding.Quorum, finding.Replicas, finding.Volume, finding.Snapshot, finding.Notify, finding.Disk,
+}
+
+// merge returns the findings of a status, and those of an earlier examination that a status may lack.
+func merge(current, examined []finding.Finding) []finding.Finding {
+	all := slices.Clone(current)
+	finding.KeepStarts(all, examined, time.Time{})
+	listed := map[string]bool{}
+	for _, f := range current {
+		listed[f.Key()] = true
+	}
+	for _, f := range examined {
+		if !listed[f.Key()] && !slices.Contains(checksWithoutProbes, f.Check) {
+			all = append(all, f)
+		}
+	}
+	return all
 }
 
 // calmServices returns the subjects of the services in which a view sees no problem. Only their record can show one.
@@ -72,7 +108,7 @@ func downNodes(v *model.View) map[string]bool {
 func (r result) statusFor(v *model.View, now time.Time) *Status {
 	s := &Status{
 		Failure: r.failure, Failed: r.failed, Examined: r.examined, Interval: intervalOf(v),
-		Advice: r.advice, Unchecked: r.unchecked, Remedies: map[string]string{},
+		Advice: r.advice, Unchecked: r.unchecked, Remedies: map[string][]string{},
 	}
 	s.Pending = r.failure == "" && now.Sub(r.examined) > s.Interval+wantedTime+timeout
 	down, calm := downNodes(v), calmServices(v)
@@ -80,7 +116,7 @@ func (r result) statusFor(v *model.View, now time.Time) *Status {
 		switch {
 		case f.Check == finding.Replicas && (!calm[f.Subject] || !r.calm[f.Subject]): // the view shows it, or its end
 		case f.Check == finding.Node && down[f.Node]:
-			s.Remedies[f.Node] = f.Remedy
+			s.Remedies[f.Node] = f.RemedyLines()
 		case f.Check == finding.Node && r.down[f.Node]: // it is back, or removed
 		case f.Check == finding.Quorum && (down[f.Node] || r.down[f.Node]):
 		case f.Check == finding.Path && down[f.Peer]:

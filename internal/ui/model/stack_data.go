@@ -1,10 +1,8 @@
 package model
 
 import (
-	"cmp"
 	"slices"
 
-	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -13,15 +11,13 @@ import (
 type StackData struct {
 	// Homes has the hostnames of the nodes with its data, sorted.
 	Homes []string
-	// Copy is the standby with the oldest data, or nil. Uncopied has the names of the data without a complete copy.
-	Copy     *volumestatus.Standby
+	// Standby is the one with the oldest data, or nil. Uncopied has the names of the data without a complete copy.
+	Standby  *volumestatus.Standby
 	Uncopied []string
 	// LacksLabel is set if no service asks for a standby of some of that data.
 	LacksLabel bool
 	// Lost has one volume for each different problem that keeps tasks from their data.
 	Lost []*volumestatus.Volume
-	// Forecast says what would become of the stack without each machine. It is nil if the leader is older.
-	Forecast *forecast.Stack
 	// CanFailOver is set if the managers offer a failover. That of a directory needs an admin.
 	CanFailOver bool
 }
@@ -34,12 +30,11 @@ func (v *View) DataOf(stack string) (d StackData) {
 			continue
 		}
 		d.Homes = append(d.Homes, s.Current.Node.String())
-		d.Forecast = cmp.Or(d.Forecast, s.Forecast)
 		if !s.Standby.HasCopy() {
 			d.Uncopied = append(d.Uncopied, s.Name)
 			d.LacksLabel = d.LacksLabel || s.Standby == nil
-		} else if d.Copy == nil || s.Standby.Time.Before(d.Copy.Time) {
-			d.Copy = s.Standby
+		} else if d.Standby == nil || s.Standby.Time.Before(d.Standby.Time) {
+			d.Standby = s.Standby
 		}
 		if s.IsLost() && !slices.ContainsFunc(d.Lost, func(o *volumestatus.Volume) bool { return o.Problem() == s.Problem() }) {
 			d.Lost = append(d.Lost, s)
@@ -50,10 +45,4 @@ func (v *View) DataOf(stack string) (d StackData) {
 	}
 	d.Homes = slices.Compact(slices.Sorted(slices.Values(d.Homes)))
 	return d
-}
-
-// BreaksPromise reports whether the stack asks for a failover, and would stay down without some machine.
-func (d StackData) BreaksPromise() bool {
-	isLasting := func(t forecast.Threat) bool { return !t.IsPending }
-	return d.Forecast != nil && d.Forecast.AsksForFailover && len(d.Lost) == 0 && slices.ContainsFunc(d.Forecast.Threats(), isLasting)
 }

@@ -5,16 +5,30 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/skep/skep/internal/deploy"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/ui/model"
 )
 
-// stackHistory is the last deploys of a stack.
+// stackHistory is the last deploys of a stack, and the last failovers, moves and imports of its data.
 type stackHistory struct {
 	history.History
 	Problem string // why it cannot be read
+}
+
+// lossNoticeTime is how long the page of a stack begins with a failover that has lost writes.
+const lossNoticeTime = 24 * time.Hour
+
+// RecentLoss returns the last failover that has lost writes, or nil if there was none lately.
+func (h *stackHistory) RecentLoss() *history.Event {
+	for i, e := range h.Events {
+		if !e.LostAfter.IsZero() && time.Since(e.Time) < lossNoticeTime {
+			return &h.Events[i]
+		}
+	}
+	return nil
 }
 
 // rollbackPage has the plan for the return of a stack to a deploy.

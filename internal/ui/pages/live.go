@@ -69,6 +69,7 @@ func (h *handler) live(w http.ResponseWriter, r *http.Request) {
 		case <-changed:
 		case <-page.outdated:
 		case <-page.measured:
+		case <-page.polled:
 		case <-time.After(idleInterval - pause):
 		case <-ctx.Done():
 			return

@@ -26,7 +26,9 @@ type overview struct {
 	// Nodes and Services are the first problems. The faults of skep doctor go between them, since
 	// those of machines cause those of services.
 	Nodes, Services []*problem
-	More            int // problems that are not listed
+	More            int    // problems that are not listed
+	Risks           []risk // the first ones
+	MoreRisks       int
 	Totals          totals
 	Stacks          []*stack // the first ones
 	MoreStacks      int
@@ -65,7 +67,13 @@ type totals struct {
 // Reserves reports whether anything has a reservation.
 func (t totals) Reserves() bool { return t.ReservedCPUs > 0 || t.ReservedMemory > 0 }
 
-func overviewOf(v *model.View, now time.Time) overview {
+// OnlyRisks reports whether all is well for now, but some stack is not protected.
+func (o overview) OnlyRisks() bool { return o.Count == 0 && len(o.Risks) > 0 }
+
+// RiskCount returns the number of stacks that are not protected.
+func (o overview) RiskCount() int { return len(o.Risks) + o.MoreRisks }
+
+func overviewOf(v *model.View, status *status, now time.Time) overview {
 	all := problemsOf(v)
 	o := overview{Count: len(all), More: max(0, len(all)-manyProblems), Totals: totalsOf(v), Topology: topologyOf(v, now)}
 	for _, p := range all[:len(all)-o.More] {
@@ -75,7 +83,10 @@ func overviewOf(v *model.View, now time.Time) overview {
 			o.Services = append(o.Services, p)
 		}
 	}
-	stacks := sortedStacks(stacksOf(v, nil))
+	risks := status.risks()
+	o.MoreRisks = max(0, len(risks)-manyStacks)
+	o.Risks = risks[:len(risks)-o.MoreRisks]
+	stacks := stackRows(v, stacksOf(v, nil), status)
 	slices.SortStableFunc(stacks, func(a, b *stack) int { return cmp.Compare(severity(a.State), severity(b.State)) })
 	o.MoreStacks = max(0, len(stacks)-manyStacks)
 	o.Stacks = stacks[:len(stacks)-o.MoreStacks]

@@ -20,12 +20,14 @@ type page struct {
 	Usage  template.HTML // charts; "" if there are none
 	Use    usage.Current
 	Doctor *diagnosis // nil if skep doctor is not asked
+	Status *status    // nil if the page does not show it, or if the server lacks it
 
 	Inspected *inspected // on the pages of a service and of its tasks
 
 	template string
 	outdated <-chan struct{} // closed when there is a newer Doctor or deployment; nil for never
 	measured <-chan struct{} // likewise for Usage and Use
+	polled   <-chan struct{} // likewise for Status
 }
 
 // pageOf returns the page at an address, or one that says that there is none.
@@ -41,6 +43,7 @@ func (h *handler) pageOf(v *model.View, u *url.URL) *page {
 		p.missing("The role " + string(v.User.Role) + " does not allow this page.")
 		return p
 	}
+	h.addStatus(p)
 	if h.fillStacks(p, id, q) {
 		return p
 	}
@@ -51,7 +54,7 @@ func (h *handler) pageOf(v *model.View, u *url.URL) *page {
 	}
 	switch section {
 	case "":
-		p.Title, p.Section, p.template, p.Data = "Overview", "overview", "overview", overviewOf(v, time.Now())
+		p.Title, p.Section, p.template, p.Data = "Overview", "overview", "overview", overviewOf(v, p.Status, time.Now())
 	case "services":
 		p.Title, p.Data = "Services", tableOf(v.Services, q, serviceText)
 	case "tasks":

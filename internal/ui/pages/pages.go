@@ -24,10 +24,12 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/skep/skep/internal/swarm/model/swarmstatus"
 	"github.com/skep/skep/internal/ui/checkup"
 	"github.com/skep/skep/internal/ui/definition"
 	"github.com/skep/skep/internal/ui/deployments"
 	"github.com/skep/skep/internal/ui/model"
+	"github.com/skep/skep/internal/ui/ondemand"
 	"github.com/skep/skep/internal/ui/usage"
 )
 
@@ -42,6 +44,8 @@ type Options struct {
 	Deployments *deployments.Runner
 
 	Definitions *definition.Source // of services; nil for none
+
+	Status *ondemand.Poller[*swarmstatus.Status] // for the answer of skep status; nil for none
 }
 
 type handler struct {
@@ -76,6 +80,7 @@ func (h *handler) routes() http.Handler {
 
 // show writes a page.
 func (h *handler) show(w http.ResponseWriter, r *http.Request) {
+	h.awaitStatus(r.Context(), r.URL)
 	view := h.feed.View()
 	page := h.pageOf(view, r.URL)
 	h.inspect(r.Context(), page, r.URL)

@@ -4,29 +4,56 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/swarm/model/doctorreport"
+	"github.com/skep/skep/internal/swarm/model/swarmstatus"
 	"github.com/skep/skep/internal/ui/deployments"
 	"github.com/skep/skep/internal/ui/model"
 )
 
-// stack is the services with the same stack label.
+// stack is the services with the same stack label. In the table of stacks, it may be a service outside of stacks.
 type stack struct {
 	Name             string
+	IsService        bool
 	Services         []*model.Service
 	State            state
 	Running, Desired int // numbers of tasks
 	Ports            []string
 	Updated          time.Time
 	Deployment       *deployment // the last one of this server; nil if there was none
+	// Status is nil unless the page has a current status with this stack.
+	Status *swarmstatus.Stack
+}
+
+// Address returns the page of the stack.
+func (s *stack) Address() string { return addressOf(s.Name, s.IsService) }
+
+func addressOf(name string, isService bool) string {
+	if isService {
+		return "/services/" + url.PathEscape(name)
+	}
+	return "/stacks/" + url.PathEscape(name)
+}
+
+func (s *stack) add(service *model.Service) {
+	s.Services = append(s.Services, service)
+	s.Running += service.Running
+	s.Desired += max(0, service.Desired-service.Finished)
+	s.Ports = append(s.Ports, service.Ports...)
+	if service.Updated.After(s.Updated) {
+		s.Updated = service.Updated
+	}
 }
 
 // stackPage is the page of a stack.
 type stackPage struct {
 	*stack
+	Outage    *doctorreport.Outage // nil if none is known
 	Networks  []stackNetwork
 	Volumes   []*model.Volume
 	Picture   picture
@@ -89,11 +116,14 @@ func (h *handler) fillStacks(p *page, id string, q query) bool {
 			p.missing("skep ui keeps only its last deployments, and only while it runs.")
 		}
 	case id == "":
-		p.Title, p.Data = "Stacks", stackList{tableOf(sortedStacks(stacks), q, stackText), deployed, mayDeploy}
+		p.Title, p.Data = "Stacks", stackList{tableOf(stackRows(p.View, stacks, p.Status), q, stackText), deployed, mayDeploy}
 	case s == nil:
 		p.missing("No service belongs to this stack. It may have been removed since the link was made.")
 	default:
-		p.Title, p.template, p.Data = s.Name, "stack", stackPageOf(p.View, s, mayDeploy)
+		s.Status = p.Status.find(s.Name, false)
+		data := stackPageOf(p.View, s, mayDeploy)
+		data.Outage = p.Status.outageOf(s.Name, false)
+		p.Title, p.template, p.Data = s.Name, "stack", data
 	}
 	p.Section = "stacks"
 	return true
@@ -124,13 +154,7 @@ func stacksOf(v *model.View, deployed []*deployment) map[string]*stack {
 		}
 		s := cmp.Or(stacks[service.Stack], &stack{Name: service.Stack})
 		stacks[s.Name] = s
-		s.Services = append(s.Services, service)
-		s.Running += service.Running
-		s.Desired += max(0, service.Desired-service.Finished)
-		s.Ports = append(s.Ports, service.Ports...)
-		if service.Updated.After(s.Updated) {
-			s.Updated = service.Updated
-		}
+		s.add(service)
 	}
 	for _, s := range stacks {
 		s.State = stackState(s)
@@ -143,8 +167,26 @@ func stacksOf(v *model.View, deployed []*deployment) map[string]*stack {
 	return stacks
 }
 
-func sortedStacks(stacks map[string]*stack) []*stack {
-	return slices.SortedFunc(maps.Values(stacks), func(a, b *stack) int { return cmp.Compare(a.Name, b.Name) })
+// stackRows returns the stacks sorted by name, each with its status. As in skep status, the services outside of stacks
+// are listed too.
+func stackRows(v *model.View, stacks map[string]*stack, status *status) []*stack {
+	rows := slices.SortedFunc(maps.Values(stacks), func(a, b *stack) int { return cmp.Compare(a.Name, b.Name) })
+	for _, row := range rows {
+		row.Status = status.find(row.Name, false)
+	}
+	for _, service := range v.Services {
+		if service.Stack != "" {
+			continue
+		}
+		row := &stack{Name: service.Name, IsService: true, Status: status.find(service.Name, true)}
+		if row.Status == nil {
+			continue
+		}
+		row.add(service)
+		row.State = serviceState(service).State
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // stackState returns the worst state of the services, with the number of those that the first page lists.

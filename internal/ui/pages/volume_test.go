@@ -9,7 +9,6 @@ import (
 
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/extension"
-	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -99,7 +98,7 @@ func TestPages_highlightTheDataNoticeOfARunningTask(t *testing.T) {
 	}
 }
 
-func TestStacks_showTheirHomeAndCopy(t *testing.T) {
+func TestStacks_showTheirHomeAndStandby(t *testing.T) {
 	v, home := stackView(1), &volumestatus.Copy{Node: volumestatus.Node{Hostname: "n2"}}
 	data := &volumestatus.Volume{Name: "shop_db", Stack: "shop", Current: home, Services: []string{"shop_s0"}}
 	v.TracksVolumes, v.Volumes = true, []*model.Volume{{Status: data}}
@@ -122,7 +121,7 @@ func TestStacks_showTheirHomeAndCopy(t *testing.T) {
 		data.Ways, data.Standby.Volumes, v.User = volumestatus.Ways{{Kind: c.kind}}, []string{c.copied}, &access.User{Role: c.role}
 		for _, path := range []string{"/", "/stacks", "/stacks/shop"} {
 			w := get(t, New(newFakeFeed(v), Options{}), path)
-			wantInPage(t, w, http.StatusOK, ">n2<", "old, on n3")
+			wantInPage(t, w, http.StatusOK, ">n2<", ">Standby<", "old, on n3")
 			if strings.Contains(w.Body.String(), "/shop/failover") != c.want {
 				t.Errorf("%s, %+v:\n%s", path, c, w.Body)
 			}
@@ -144,22 +143,6 @@ func TestStacks_showFailoverAuto(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestStack_showsWhatTheLossOfAMachineWouldMean(t *testing.T) {
-	v := stackView(1)
-	v.TracksVolumes = true
-	answer := &forecast.Stack{Name: "shop", AsksForFailover: true, Losses: []forecast.Loss{
-		{Hostname: "n1", Outcome: forecast.Returns, Outage: time.Minute, UsualLoss: time.Second, MaxLoss: time.Hour},
-		{Hostname: "n2", Outcome: forecast.StaysDown, Obstacle: &forecast.Obstacle{Reason: "it is pinned", Remedy: "unpin it"}},
-	}}
-	v.Volumes = []*model.Volume{{Status: &volumestatus.Volume{
-		Name: "shop_db", Stack: "shop", Current: &volumestatus.Copy{}, Services: []string{"shop_s0"}, Forecast: answer,
-		Standby: &volumestatus.Standby{Node: &volumestatus.Node{Hostname: "n3"}, Time: time.Now()},
-	}}}
-	wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks/shop"), http.StatusOK,
-		"is back within 1m if n1 dies", "stays down if n2 dies: it is pinned; unpin it.")
-	wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks"), http.StatusOK, "not protected")
 }
 
 func TestStacks_showTheirLastSnapshot(t *testing.T) {

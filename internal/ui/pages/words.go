@@ -42,6 +42,7 @@ func functions() template.FuncMap {
 		"eventAddress":   eventAddress,
 		"hasNodes":       hasNodes,
 		"userName":       userName,
+		"levelClass":     levelClass,
 		"why":            why,
 		"join":           func(all []string) string { return strings.Join(all, ", ") },
 	}
