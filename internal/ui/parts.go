@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/ui/actions"
 	"github.com/skep/skep/internal/ui/checkup"
 	"github.com/skep/skep/internal/ui/content"
@@ -21,6 +22,9 @@ const (
 	// For each status, the manager asks every node.
 	statusInterval = 5 * time.Second
 	statusTimeout  = 5 * time.Second
+	// For the sizes, the nodes read the directories of all volumes.
+	sizesInterval = 5 * time.Minute
+	sizesTimeout  = 30 * time.Second
 )
 
 // assemble returns the handler of all pages, and the functions that keep their data current until their context
@@ -39,9 +43,11 @@ func assemble(config Config, root string) (http.Handler, []func(context.Context)
 	mux.Handle("/configs/{ref}", contents)
 	deployer := deployments.New(config.API)
 	status := ondemand.New(config.API.Status, statusInterval, statusTimeout)
+	measure := func(ctx context.Context) ([]volumestatus.Volume, error) { return config.API.Volumes(ctx, true) }
+	sizes := ondemand.New(measure, sizesInterval, sizesTimeout)
 	mux.Handle("/", pages.New(feed, pages.Options{
 		Root: root, ReadOnly: config.ReadOnly, Usage: sampler, Doctor: doctor, Deployments: deployer,
-		Definitions: definition.NewSource(config.API), Status: status,
+		Definitions: definition.NewSource(config.API), Status: status, Sizes: sizes, Snapshots: config.API,
 	}))
-	return mux, []func(context.Context) error{feed.Run, sampler.Run, doctor.Run, deployer.Run, status.Run}
+	return mux, []func(context.Context) error{feed.Run, sampler.Run, doctor.Run, deployer.Run, status.Run, sizes.Run}
 }

@@ -39,7 +39,7 @@ type cluster struct {
 	events     []*Event // newest first; copied on write, because views share it
 	// statuses has the local volumes by name. It is nil if the managers do not track volumes.
 	statuses  map[string]*volumestatus.Volume
-	snapshots map[string]snapshot.Status // replaced as a whole, because views share it
+	snapshots *snapshot.Overview // nil without the route; replaced as a whole, because views share its maps
 	// lastEvent is the time of the last event that the API has sent.
 	lastEvent time.Time
 	// watched is the time since which every change of a task was seen. It is zero if tasks are polled.
@@ -231,7 +231,9 @@ func (c *cluster) fill(v *View) {
 	services, containers := c.serviceUsers(), c.containerUsers()
 	v.Networks = share(v.Networks, c.viewNetworks(services, containers), func(n *Network) string { return n.ID })
 	v.Volumes = share(v.Volumes, c.viewVolumes(containers), func(v *Volume) string { return v.Name })
-	v.TracksVolumes, v.Snapshots = c.statuses != nil, c.snapshots
+	v.TracksVolumes = c.statuses != nil
+	v.SupportsSnapshots = c.snapshots != nil
+	v.Snapshots = *cmp.Or(c.snapshots, &snapshot.Overview{})
 	v.Secrets = share(v.Secrets, withUsers(c.secrets, services.secrets), func(s *Secret) string { return s.ID })
 	v.Configs = share(v.Configs, withUsers(c.configs, services.configs), func(s *Secret) string { return s.ID })
 }
@@ -239,7 +241,7 @@ func (c *cluster) fill(v *View) {
 // equal reports whether two views have the same objects.
 func (v *View) equal(w *View) bool {
 	return v.Problem == w.Problem && v.Kind == w.Kind && v.Name == w.Name && v.Server == w.Server && v.User == w.User &&
-		v.OneEngine == w.OneEngine && reflect.DeepEqual(v.Snapshots, w.Snapshots) &&
+		v.OneEngine == w.OneEngine && v.SupportsSnapshots == w.SupportsSnapshots && reflect.DeepEqual(v.Snapshots, w.Snapshots) &&
 		slices.Equal(v.Nodes, w.Nodes) && slices.Equal(v.Services, w.Services) && slices.Equal(v.Containers, w.Containers) &&
 		slices.Equal(v.Networks, w.Networks) && slices.Equal(v.Volumes, w.Volumes) && v.TracksVolumes == w.TracksVolumes &&
 		slices.Equal(v.Secrets, w.Secrets) && slices.Equal(v.Configs, w.Configs) && slices.Equal(v.Events, w.Events)

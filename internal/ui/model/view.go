@@ -43,8 +43,10 @@ type View struct {
 	Skep bool
 	// TracksVolumes is set if the managers record where local volumes are, and keep replicas with their data.
 	TracksVolumes bool
-	// Snapshots has the stacks that get snapshots, as far as the user may see them.
-	Snapshots map[string]snapshot.Status
+	// Snapshots has the settings of snapshots and the stacks that get them, as far as the user may see them.
+	// SupportsSnapshots is set if the managers have that route.
+	Snapshots         snapshot.Overview
+	SupportsSnapshots bool
 	// OneEngine is set if Containers, Volumes and their events are only those of the server's own machine.
 	OneEngine bool
 

@@ -37,8 +37,11 @@ func (s *session) readVolumeStatuses(ctx context.Context) error {
 	case skepclient.IsFinal(err):
 		s.update(func(c *cluster) { c.statuses = nil })
 	}
-	if overview, err := s.api.Snapshots(ctx); err == nil || skepclient.IsFinal(err) {
-		s.update(func(c *cluster) { c.snapshots = overview.Stacks })
+	switch overview, err := s.api.Snapshots(ctx); {
+	case err == nil:
+		s.update(func(c *cluster) { c.snapshots = &overview })
+	case skepclient.IsFinal(err):
+		s.update(func(c *cluster) { c.snapshots = nil })
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func TestModel_showsTheStatusesOfVolumesIfTheManagerHasThem(t *testing.T) {
 		ID: "pages", Attributes: map[string]string{"name": "pages", "from": "n1", "to": "n2", "error": "full"},
 	}})
 	v = await(t, feed, func(v *model.View) bool {
-		return v.TracksVolumes && len(v.Events) == 1 && v.Snapshots["shop"].ID == "a"
+		return v.TracksVolumes && len(v.Events) == 1 && v.SupportsSnapshots && v.Snapshots.Stacks["shop"].ID == "a"
 	})
 	all := v.Volumes
 	if len(all) != 2 || !slices.Equal(all[0].UsedBy, []string{"db"}) || all[1].Status.State != localvolume.Placed {

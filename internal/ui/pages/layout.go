@@ -38,11 +38,14 @@ func (l layout) Links() []link {
 		{"overview", "/", "Overview"}, {"stacks", "/stacks", "Stacks"},
 		{"services", "/services", "Services"}, {"tasks", "/tasks", "Tasks"},
 		{"nodes", "/nodes", "Nodes"}, {"containers", "/containers", "Containers"}, {"networks", "/networks", "Networks"},
-		{"volumes", "/volumes", "Volumes"}, {"secrets", "/secrets", "Secrets"}, {"configs", "/configs", "Configs"},
-		{"events", "/events", "Events"},
+		{"volumes", "/volumes", "Volumes"}, {"snapshots", "/snapshots", "Snapshots"},
+		{"secrets", "/secrets", "Secrets"}, {"configs", "/configs", "Configs"}, {"events", "/events", "Events"},
 	}
 	hasSwarm := cmp.Or(l.View.Kind, model.Swarm) == model.Swarm
 	return slices.DeleteFunc(all, func(to link) bool {
+		if to.Section == "snapshots" {
+			return !l.View.SupportsSnapshots
+		}
 		needsSwarm := slices.Contains([]string{"stacks", "services", "tasks", "secrets", "configs"}, to.Section)
 		return needsSwarm && !hasSwarm || isHidden(l.View, to.Section)
 	})

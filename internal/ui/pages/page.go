@@ -21,12 +21,13 @@ type page struct {
 	Use    usage.Current
 	Doctor *diagnosis // nil if skep doctor is not asked
 	Status *status    // nil if the page does not show it, or if the server lacks it
+	Sizes  *sizes     // on the page of volumes, if the managers measure them
 
 	Inspected *inspected // on the pages of a service and of its tasks
 
 	template string
 	outdated <-chan struct{} // closed when there is a newer Doctor or deployment; nil for never
-	measured <-chan struct{} // likewise for Usage and Use
+	measured <-chan struct{} // likewise for Usage, Use and Sizes
 	polled   <-chan struct{} // likewise for Status
 }
 
@@ -67,12 +68,19 @@ func (h *handler) pageOf(v *model.View, u *url.URL) *page {
 		p.Title, p.Data = "Networks", tableOf(v.Networks, q, networkText)
 	case "volumes":
 		p.Title, p.Data = "Volumes", tableOf(v.Volumes, q, volumeText)
+		h.addSizes(p)
+	case "snapshots":
+		if !v.SupportsSnapshots {
+			p.missing("The server takes no snapshots, or has not answered yet.")
+			break
+		}
+		p.Title, p.Data = "Snapshots", h.snapshotsOf(v, p.Status)
 	case "secrets":
 		p.Title, p.template, p.Data = "Secrets", "secrets", secretsOf("secret", v.Secrets, q)
 	case "configs":
 		p.Title, p.template, p.Data = "Configs", "secrets", secretsOf("config", v.Configs, q)
 	case "events":
-		p.Title, p.Data = "Events", tableOf(v.Events, q, eventText)
+		p.Title, p.Data = "Events", eventsOf(v, p.Status, q)
 	default:
 		p.missing("There is no such page.")
 	}

@@ -25,6 +25,7 @@ import (
 	"strings"
 
 	"github.com/skep/skep/internal/swarm/model/swarmstatus"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/ui/checkup"
 	"github.com/skep/skep/internal/ui/definition"
 	"github.com/skep/skep/internal/ui/deployments"
@@ -45,7 +46,9 @@ type Options struct {
 
 	Definitions *definition.Source // of services; nil for none
 
-	Status *ondemand.Poller[*swarmstatus.Status] // for the answer of skep status; nil for none
+	Status    *ondemand.Poller[*swarmstatus.Status]   // for the answer of skep status; nil for none
+	Sizes     *ondemand.Poller[[]volumestatus.Volume] // for the volumes with their sizes; nil for none
+	Snapshots SnapshotSource                          // for the lists of the repository; nil for none
 }
 
 type handler struct {
@@ -74,6 +77,7 @@ func (h *handler) routes() http.Handler {
 	mux.HandleFunc("GET /stacks/{stack}/rollback/{number}", h.forDeployers(h.rollback))
 	mux.HandleFunc("POST /stacks/{stack}/rollback/{number}", h.forDeployers(h.rollback))
 	mux.HandleFunc("POST /deployments/{id}/stop", h.forDeployers(h.stopDeployment))
+	mux.HandleFunc("GET /snapshots/{stack}", h.listSnapshots)
 	mux.HandleFunc("GET /", h.show)
 	return mux
 }
@@ -103,7 +107,12 @@ func (h *handler) show(w http.ResponseWriter, r *http.Request) {
 func (h *handler) render(p *page) (template.HTML, error) {
 	h.addUsage(p)
 	h.addDiagnosis(p)
+	content, err := h.execute(p.template, p)
+	return `<main id="page" tabindex="-1">` + content + "</main>", err
+}
+
+func (h *handler) execute(name string, data any) (template.HTML, error) {
 	var text strings.Builder
-	err := h.templates.ExecuteTemplate(&text, p.template, p)
-	return template.HTML(`<main id="page" tabindex="-1">` + text.String() + "</main>"), err
+	err := h.templates.ExecuteTemplate(&text, name, data)
+	return template.HTML(text.String()), err
 }

@@ -54,11 +54,14 @@ func (s *stack) add(service *model.Service) {
 type stackPage struct {
 	*stack
 	Outage    *doctorreport.Outage // nil if none is known
+	Snapshot  snapshotRow
 	Networks  []stackNetwork
 	Volumes   []*model.Volume
 	Picture   picture
 	History   *stackHistory // nil if the swarm keeps none
 	MayDeploy bool          // the user may, and no deployment of this server runs
+	// MayListSnapshots is set if the user may read the repository.
+	MayListSnapshots bool
 }
 
 // stackNetwork is a network with the services of one stack on it.
@@ -123,6 +126,7 @@ func (h *handler) fillStacks(p *page, id string, q query) bool {
 		s.Status = p.Status.find(s.Name, false)
 		data := stackPageOf(p.View, s, mayDeploy)
 		data.Outage = p.Status.outageOf(s.Name, false)
+		data.MayListSnapshots = h.mayListSnapshots(p.View)
 		p.Title, p.template, p.Data = s.Name, "stack", data
 	}
 	p.Section = "stacks"
@@ -219,7 +223,7 @@ func stackText(s *stack) string { return text(s.Name, s.State.Word, strings.Join
 
 func stackPageOf(v *model.View, s *stack, mayDeploy bool) stackPage {
 	isBusy := s.Deployment != nil && s.Deployment.Running()
-	p := stackPage{stack: s, MayDeploy: mayDeploy && !isBusy}
+	p := stackPage{stack: s, MayDeploy: mayDeploy && !isBusy, Snapshot: snapshotRowOf(v, s.Name)}
 	members, isMember := map[string][]string{}, map[string]bool{}
 	for _, service := range s.Services {
 		isMember[service.Name] = true

@@ -23,7 +23,7 @@ type status struct {
 
 // needsStatus reports whether the pages of a section show the status.
 func (h *handler) needsStatus(v *model.View, section string) bool {
-	return h.options.Status != nil && v.Skep && slices.Contains([]string{"", "stacks", "nodes"}, section)
+	return h.options.Status != nil && v.Skep && slices.Contains([]string{"", "stacks", "nodes", "snapshots", "events"}, section)
 }
 
 // awaitStatus waits briefly for a current status, so that a page does not change right after it has loaded.

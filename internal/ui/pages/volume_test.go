@@ -151,7 +151,7 @@ func TestStacks_showTheirLastSnapshot(t *testing.T) {
 		">none yet<":                           {Due: time.Now()},
 		` old <span class="state bad">failing`: {Due: time.Now(), Time: time.Now().Add(-time.Hour), Error: "n2 is down"},
 	} {
-		v.Snapshots = map[string]snapshot.Status{"shop": status}
+		v.Snapshots.Stacks = map[string]snapshot.Status{"shop": status}
 		wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks"), http.StatusOK, text)
 		wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks/shop"), http.StatusOK, text, status.Error)
 	}

@@ -20,6 +20,8 @@ func functions() template.FuncMap {
 	return template.FuncMap{
 		"static":         static,
 		"ago":            ago,
+		"moment":         moment,
+		"freeBytes":      func(n uint64) string { return units.BytesSize(float64(n)) },
 		"segment":        url.PathEscape,
 		"key":            key,
 		"bytes":          func(n int64) string { return units.BytesSize(float64(n)) },
@@ -67,7 +69,15 @@ func ago(t time.Time) template.HTML {
 		return ""
 	}
 	return template.HTML(fmt.Sprintf(`<time datetime="%s" title="%s">%s</time>`, t.UTC().Format(time.RFC3339),
-		t.Local().Format("2006-01-02 15:04:05 MST"), template.HTMLEscapeString(age(time.Since(t)))))
+		moment(t), template.HTMLEscapeString(age(time.Since(t)))))
+}
+
+// moment returns a time in the zone of this machine, or "" for the zero time.
+func moment(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Local().Format("2006-01-02 15:04:05 MST")
 }
 
 // key returns text that may be part of an element's ID, for names that may contain anything.
