@@ -116,6 +116,29 @@ func (s *status) risks() (all []risk) {
 	return all
 }
 
+// manyLosses is the most machines that the page of a stack lists.
+const manyLosses = 25
+
+// Losses returns what becomes of the stack without each machine. Of many, it returns the worst.
+func (p stackPage) Losses() []swarmstatus.Loss {
+	if p.Status == nil {
+		return nil
+	}
+	all := p.Status.Losses
+	if len(all) <= manyLosses {
+		return all
+	}
+	var bad, good []swarmstatus.Loss
+	for _, l := range all {
+		if needsAttention(l.Answer) {
+			bad = append(bad, l)
+		} else {
+			good = append(good, l)
+		}
+	}
+	return slices.Concat(bad, good)[:manyLosses]
+}
+
 func needsAttention(m swarmstatus.Mark) bool {
 	return m.Level == swarmstatus.Bad || m.Level == swarmstatus.Warning
 }

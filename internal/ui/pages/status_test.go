@@ -229,3 +229,13 @@ func TestHistory_includesFailoversAndTheirLostWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestStack_listsTheWorstLossesOfManyMachines(t *testing.T) {
+	v, s := protectedShop()
+	s.Stacks[0].Losses = make([]swarmstatus.Loss, 100)
+	s.Stacks[0].Losses[98].Hostname = "harmless"
+	s.Stacks[0].Losses[99].Answer = markOf(swarmstatus.Bad, "STAYS DOWN")
+	w := get(t, withStatus(t, v, s, nil), "/stacks/shop")
+	wantInPage(t, w, http.StatusOK, "STAYS DOWN", "lists all 100 machines")
+	wantNotInPage(t, w, "harmless")
+}
