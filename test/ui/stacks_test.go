@@ -75,10 +75,13 @@ func deployStack(t *testing.T, c *cluster, b *browser) {
 
 	b.press(t, "Stacks")
 	b.wantText(t, "#deployments", "deployed")
+	b.wantText(t, "#rows [data-label=Snapshot]", "NONE")
+	b.wantText(t, "#status-line", "2 of 2 machines")
 	b.picture(t, "stacks")
 	b.press(t, "shop")
 	b.wantText(t, "#summary", "3 of 3")
 	b.wantText(t, "#rows [data-label=Nodes]", "n2")
+	b.wantText(t, "#losses", "STAYS DOWN")
 	b.wantText(t, "#stack-volumes", "shop_data")
 	b.eventually(t, "two arrows", "document.querySelectorAll('svg .waits').length === 2")
 	b.picture(t, "stack")

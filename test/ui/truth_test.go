@@ -137,7 +137,7 @@ func compareTimelines(t *testing.T, api *client.Client, r *reader) error {
 	if counts["crash die"] != crashes {
 		return fmt.Errorf("the events are %v", counts)
 	}
-	problems := []error{r.contains("/events", "rows", fmt.Sprintf("container die %d times,", crashes))}
+	problems := []error{r.contains("/events?q=container", "rows", fmt.Sprintf("container die %d times,", crashes))}
 	for _, name := range []string{"agent", "crash", "delayed", "job", "web"} {
 		want := fmt.Sprintf("Starts %d Failures %d", counts[name+" start"], counts[name+" die"])
 		problems = append(problems, r.contains("/services/"+name, "timeline", want))
