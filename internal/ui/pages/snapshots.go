@@ -95,7 +95,8 @@ func (h *handler) readSnapshots(ctx context.Context, stack string) snapshotList 
 	answer, err := h.options.Snapshots.PostSnapshots(ctx, snapshot.ListPath, request, func(snapshot.Event) {})
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return snapshotList{Stack: stack, Problem: "It has not answered within " + listTimeout.String() + ". skep snapshot ls waits longer."}
+		problem := "It has not answered within " + listTimeout.String() + ". skep snapshot ls waits longer."
+		return snapshotList{Stack: stack, Problem: problem}
 	case err != nil:
 		return snapshotList{Stack: stack, Problem: err.Error()}
 	}
