@@ -198,7 +198,7 @@ func (l nodeLoss) ofLastReplica(t *swarmv1.Task) *verdict {
 	v := l.ofData(s, site)
 	policy := s.GetSpec().GetTask().GetRestart()
 	switch {
-	case v.Obstacle != nil && (l.noMajority == nil || v.Obstacle.Cause == forecast.NoFailover):
+	case l.outranks(v.Obstacle):
 		return v
 	case l.noMajority != nil:
 		return stopped(s, l.noMajority)
@@ -221,6 +221,11 @@ func (l nodeLoss) ofLastReplica(t *swarmv1.Task) *verdict {
 	}
 	v.Outage += l.noticeTime()
 	return v
+}
+
+// outranks reports whether the data of a service has an obstacle that the answer names, even if the managers also lose their majority.
+func (l nodeLoss) outranks(ofData *forecast.Obstacle) bool {
+	return ofData != nil && (l.noMajority == nil || ofData.Cause == forecast.NoFailover)
 }
 
 // ofData returns the part of a verdict that is due to the data of a service.
@@ -305,8 +310,11 @@ func (l nodeLoss) ofJob(job *swarmv1.Service) *verdict {
 		return nil
 	}
 	v := l.ofData(job, site)
-	if v.Obstacle != nil {
+	if l.outranks(v.Obstacle) {
 		return v
+	}
+	if isHome && l.noMajority != nil {
+		return stopped(job, l.noMajority)
 	}
 	among, err := l.recovery.nodesFor(view, site)
 	if err != nil {

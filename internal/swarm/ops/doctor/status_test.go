@@ -155,6 +155,10 @@ func TestOutage_saysWhenAStackReturnsAndWhatItLoses(t *testing.T) {
 		if len(outages) != 1 || fmt.Sprint(outages[0].Headline(), " ", outages[0].Details()) != want {
 			t.Errorf("got %+v", outages)
 		}
+		during := s.status()
+		if got := during.Stack("shop").Losses[0].Answer.Text; !strings.HasPrefix(got, "NOT CHECKED") {
+			t.Errorf("the loss of another machine: got %q", got)
+		}
 
 		for _, m := range s.machines {
 			m.leader = ""

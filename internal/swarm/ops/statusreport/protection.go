@@ -35,30 +35,34 @@ func (w swarm) addProtection(stack *swarmstatus.Stack, data []stackdata.Item) {
 		hasSilentHome = hasSilentHome || isSilent(w.nodes[home.ID])
 	}
 	slices.Sort(stack.Homes)
-	for _, m := range w.Nodes {
-		if !m.Down {
-			stack.Losses = append(stack.Losses, swarmstatus.Loss{Hostname: m.Hostname, Answer: explainLoss(stack.Forecast.Without(m.ID))})
-		}
-	}
+	isIdle := stack.Running == 0 && len(stack.Forecast.Losses) == 0
+	isUnchecked := w.hasUncheckedService(stack, data) || isIdle && len(homes) > 0
 	isOwn := func(o doctorreport.Outage) bool { return o.Name == stack.Name && o.IsService == stack.IsService }
-	switch i := slices.IndexFunc(w.report.Outages, isOwn); {
-	case i >= 0:
-		stack.Protection = markOutage(w.report.Outages[i])
+	outage := slices.IndexFunc(w.report.Outages, isOwn)
+	switch worst := markWorstLoss(stack.Forecast, homes, lacksStandby); {
+	case outage >= 0:
+		stack.Protection = markOutage(w.report.Outages[outage])
 	case isAway:
 		stack.Protection = mark(swarmstatus.Bad, "DATA IS AWAY")
 	case hasSilentHome:
 		stack.Protection = mark(swarmstatus.Bad, "HOME DOES NOT ANSWER")
-	default:
-		stack.Protection = markWorstLoss(stack.Forecast, homes, lacksStandby)
-	}
-	if stack.Protection.Level != swarmstatus.Good {
-		return
-	}
-	isIdle := stack.Running == 0 && len(stack.Forecast.Losses) == 0
-	if w.hasUncheckedService(stack, data) || isIdle && len(homes) > 0 {
+	case worst.Level == swarmstatus.Good && isUnchecked:
 		stack.Protection = mark(swarmstatus.Warning, "NOT CHECKED: no task")
-	} else if isIdle {
+	case worst.Level == swarmstatus.Good && isIdle:
 		stack.Protection = mark(swarmstatus.Plain, "-")
+	default:
+		stack.Protection = worst
+	}
+	// The forecast is about the tasks that run. While some are missing, its good answers are not about the whole stack.
+	isPartial := outage >= 0 || isAway || hasSilentHome || isUnchecked
+	for _, m := range w.Nodes {
+		answer := explainLoss(stack.Forecast.Without(m.ID))
+		if isPartial && answer.Level == swarmstatus.Good {
+			answer = mark(swarmstatus.Warning, "NOT CHECKED until all its services run")
+		}
+		if !m.Down {
+			stack.Losses = append(stack.Losses, swarmstatus.Loss{Hostname: m.Hostname, Answer: answer})
+		}
 	}
 }
 

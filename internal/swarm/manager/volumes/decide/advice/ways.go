@@ -168,6 +168,7 @@ func (a *advice) offerAutomatic(r *localvolume.Record) bool {
 	if s != nil {
 		const format = "wait: skep continues on %s by itself within about %s, and loses the writes after %s"
 		a.offer(volumestatus.Repair, fmt.Sprintf(format, l.Witness, l.WaitText(), records.DescribeStandby(a.view, s).TimeText()))
+		slices.Reverse(a.ways) // waiting is enough, so it comes first
 		return true
 	}
 	if l == nil {

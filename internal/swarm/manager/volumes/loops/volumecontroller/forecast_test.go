@@ -11,6 +11,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/forecast"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 func (s *swarm) forecasts() []*forecast.Stack {
@@ -206,6 +207,21 @@ func TestForecast_countsNoManagerThatHasStoppedOnANodeThatIsUp(t *testing.T) {
 		if loss := answers[0].Without("n1"); loss.Obstacle == nil || loss.Obstacle.Cause != forecast.NoMajority {
 			s.Errorf("the stack %s", loss.Text())
 		}
+	})
+}
+
+func TestForecast_ofAStoppedStackNeedsTheMajorityToo(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.setRole(swarmv1.NodeRole_MANAGER, "n1", "n2", "n3")
+		s.shop()
+		s.member("db", mounting("data"), withStandby(), failingOver, func(spec *swarmv1.ServiceSpec) {
+			spec.Annotations.Labels[skeplabel.Stop] = "true"
+		})
+		s.pass(settleTime)
+		s.wantRunning("db")
+		s.wantForecast("n1", "is back")
+		s.setUp("n3", false)
+		s.wantForecast("n1", "no majority")
 	})
 }
 
