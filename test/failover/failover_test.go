@@ -64,6 +64,13 @@ func TestFailover_hasOneWriterAndKeepsWhatItGivesUp(t *testing.T) {
 		s.checkData(first, time.Now())
 		t.Logf("the outage has lasted %s", s.Customer.Outage(began))
 		s.checkGivenUp(first, `shop_uploads\.older-[\w-]+`, lost[0].Number)
+
+		history, err := s.Skep(s.ctx, first, "history", "shop")
+		must(t, err)
+		const events = `(?s)from %[2]s to %[1]s.*failover from %[1]s to %[2]s; the writes after .* were lost`
+		if !regexp.MustCompile(fmt.Sprintf(events, first.Name, second.Name)).MatchString(history) {
+			t.Errorf("the history lacks a switch:\n%s", history)
+		}
 	})
 }
 

@@ -80,6 +80,28 @@ func ReadPostgres(ctx context.Context, bin string, further ...string) (map[strin
 	})
 }
 
+// Postgres17Files returns the files of an image with PostgreSQL 17 of conda-forge, and the directory that has its programs there.
+// The image has no script that starts the server.
+func Postgres17Files(tb testing.TB) (files map[string][]byte, bin string) {
+	tb.Helper()
+	bin = filepath.Dir(Conda(tb, "initdb"))
+	home := filepath.Dir(bin)
+	files = WithLibraries(tb, bin+"/postgres", bin+"/initdb", bin+"/psql", home+"/lib/plpgsql.so", home+"/lib/dict_snowball.so",
+		"/bin/sh", "/usr/bin/install", "/usr/sbin/chroot")
+	for _, pattern := range []string{"*.bki", "*.sql", "*.sample", "sql_features.txt", "extension/plpgsql*", "timezonesets/*", "tsearch_data/*"} {
+		paths, _ := filepath.Glob(filepath.Join(home, "share", pattern)) // fails only for an invalid pattern
+		for _, path := range paths {
+			content, err := os.ReadFile(path)
+			if err != nil {
+				tb.Fatal(err)
+			}
+			files[strings.TrimPrefix(path, "/")] = content
+		}
+	}
+	files[strings.TrimPrefix(home, "/")+"/share/zoneinfo/.empty"] = nil
+	return files, bin
+}
+
 // WithLibraries returns the files of an image with some programs of this machine.
 func WithLibraries(tb testing.TB, paths ...string) map[string][]byte {
 	tb.Helper()
@@ -96,7 +118,7 @@ func readWithLibraries(ctx context.Context, paths []string) (map[string][]byte, 
 		return nil, err
 	}
 	for _, match := range regexp.MustCompile(`\s(/\S+) \(0x`).FindAllSubmatch(libraries, -1) {
-		paths = append(paths, string(match[1]))
+		paths = append(paths, filepath.Clean(string(match[1])))
 	}
 	slices.Sort(paths)
 	files := map[string][]byte{}

@@ -6,6 +6,8 @@ import (
 	"crypto/rand"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/skep/skep/internal/lab/labtest"
@@ -46,6 +48,12 @@ var commands = []struct {
 	}},
 	{"run", func(t *testing.T, c clienttest.Client, to *task) {
 		c.Skep(t, "run", to.service, "cat", markFile, "/dev/stdin").Input("input").Want(to.mark + "input")
+	}},
+	{"exec", func(t *testing.T, c clienttest.Client, to *task) {
+		c.Skep(t, "exec", to.service, "tiny", "cat", markFile, "/dev/stdin").Input("input").Want(to.mark + "input")
+	}},
+	{"ps", func(t *testing.T, c clienttest.Client, to *task) {
+		c.Skep(t, "ps", to.service).Want(to.node.Name + ".1 +" + to.node.Name + " +" + image + " +running")
 	}},
 	{"forward", func(t *testing.T, c clienttest.Client, to *task) {
 		c.WantForwarded(t, to.service, to.port, "hello from task-on-"+to.node.Name)
@@ -89,6 +97,42 @@ func TestCommands_reachEachTaskThroughEachManagerAndTransport(t *testing.T) {
 	testCommands(t, "leader to follower", atLeader, onFollower) // "one machine" was the leader to itself
 	testCommands(t, "leader to worker", atLeader, onWorker)
 	t.Run("snapshots", func(t *testing.T) { testSnapshots(t, atFollower, onWorker) })
+	t.Run("stacks", func(t *testing.T) { testStackCommands(t, atFollower, onLeader, onFollower, onWorker) })
+}
+
+// testStackCommands has the commands that end tasks, which a row of commands must not do. Each transport gets a task of its own.
+func testStackCommands(t *testing.T, transports []transport, tasks ...*task) {
+	for i, via := range transports {
+		c := via.client
+		to := tasks[i]
+		c.Skep(t, "stop", to.service).Output()
+		wantContainers(t, to.node, to.service, 0)
+		c.Skep(t, "start", to.service).Output()
+		started := wantContainers(t, to.node, to.service, 1)
+		c.Skep(t, "restart", to.service).Output()
+		if restarted := wantContainers(t, to.node, to.service, 1); restarted[0] == started[0] {
+			t.Errorf("%s: the container %s still runs after a restart", via.name, started[0])
+		}
+		c.Skep(t, "exec", to.service, "tiny", "cat", markFile).Want(to.mark)
+		status, err := c.Command(t.Context(), c.Exe, "status", stack).Output() // a slow node or a full disk would give the status 1
+		if !regexp.MustCompile(`(?m)^` + to.node.Name + ` +1/1\?? +` + to.node.Name).Match(status) {
+			t.Errorf("%s: skep status: %v\n%s", via.name, err, status)
+		}
+		c.Skep(t, "down", "--volumes", "--yes", "--stack", to.node.idleStack()).Output()
+		if volumes := to.node.swarm.docker(t, to.node.Host(), "volume", "ls", "--quiet"); volumes != to.volume {
+			t.Errorf("%s: %s has the volumes %q, want only %s", via.name, to.node.Name, volumes, to.volume)
+		}
+	}
+}
+
+// wantContainers returns the IDs of the running containers of a service, as the node's engine lists them right now.
+func wantContainers(t *testing.T, n *node, service string, count int) []string {
+	t.Helper()
+	ids := strings.Fields(n.swarm.docker(t, n.Host(), "ps", "--quiet", "--filter", "label=com.docker.swarm.service.name="+service))
+	if len(ids) != count {
+		t.Fatalf("%s runs the containers %q of %s, want %d", n.Name, ids, service, count)
+	}
+	return ids
 }
 
 // testSnapshots is no row of commands, since restic needs seconds of processor time for each.

@@ -89,7 +89,8 @@ func (s *swarm) startTask(t *testing.T, n *node) *task {
 	for service, namespace := range map[string]string{to.volume: stack, to.idleVolume: n.idleStack()} {
 		s.docker(t, manager.socket, "service", "create", "--detach", "--name", service, "--hostname", "task-on-{{.Node.Hostname}}",
 			"--label", "com.docker.stack.namespace="+namespace, "--constraint", "node.hostname=="+n.Name,
-			"--mount", "src="+service+",dst=/data", "--entrypoint", "/bin/tiny", image, "serve", ":"+to.port)
+			"--mount", "src="+service+",dst=/data,volume-label=com.docker.stack.namespace="+namespace,
+			"--entrypoint", "/bin/tiny", image, "serve", ":"+to.port)
 	}
 	n.awaitContainers(t, 2)
 	s.docker(t, manager.socket, "service", "scale", "--detach", to.idleVolume+"=0")

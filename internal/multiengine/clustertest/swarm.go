@@ -196,6 +196,9 @@ func (s *Swarm) Volume(name string) *state.VolumeRecord {
 // NeedsVolume implements state.Swarm. A service names each recorded volume, except for Unnamed.
 func (s *Swarm) NeedsVolume(_, name string) bool { return s.Volume(name) != nil && name != s.Unnamed }
 
+// MountsVolume implements state.Swarm, like NeedsVolume.
+func (s *Swarm) MountsVolume(name string) bool { return s.NeedsVolume("", name) }
+
 // CheckHome implements state.Swarm.
 func (s *Swarm) CheckHome(context.Context, string) error { return nil }
 

@@ -47,6 +47,8 @@ type Swarm interface {
 	CheckHome(ctx context.Context, name string) error
 	// NeedsVolume reports whether a prune must keep a volume on a node, because a service names it or it is being moved.
 	NeedsVolume(nodeID, name string) bool
+	// MountsVolume reports whether the current version of a service, or a task that has not ended, mounts a volume.
+	MountsVolume(name string) bool
 	// NeededImages returns the images in the current and previous versions of services and in the histories of
 	// stacks, except for those that are known to be in a registry. Each is an ID, a name with a digest, or a name that was never resolved.
 	NeededImages() []string

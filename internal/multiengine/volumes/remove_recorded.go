@@ -26,10 +26,14 @@ func (vs *Volumes) removeRecorded(
 	if err != nil {
 		return err
 	}
-	if node != "" {
-		for _, v := range plan.others {
-			vs.removeEndedTasks(ctx, v)
-		}
+	var outdated []*volume // the copies that no task will mount again
+	if !vs.cluster.Config.Swarm.MountsVolume(name) {
+		outdated = slices.Concat(plan.current, plan.others)
+	} else if node != "" {
+		outdated = plan.others
+	}
+	for _, v := range outdated {
+		vs.removeEndedTasks(ctx, v)
 	}
 	// An older copy on a node that is down stays, and does not keep the current one.
 	isLeft := func(v *volume) bool { return len(plan.current) > 0 && !v.engine.Answers() }
@@ -136,7 +140,7 @@ func (p *removalPlan) add(v *volume, current bool) {
 }
 
 // removeEndedTasks removes the containers of a volume if all of them are exited tasks. The task history keeps
-// those after a move, and the engine would refuse to remove the older copy.
+// those after a move, or after a service has got another volume, and the engine would refuse to remove the volume.
 func (vs *Volumes) removeEndedTasks(ctx context.Context, v *volume) {
 	var ended []string
 	for _, c := range vs.cluster.AllContainers(ctx, v.engine) {

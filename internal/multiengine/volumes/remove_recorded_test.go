@@ -115,6 +115,7 @@ func TestRemoveVolume_ofAnOlderCopyRemovesExitedTasksOnly(t *testing.T) {
 		"user's container": {"n2 n1", "n1/db", enginetest.Container{}, false},
 		"current copy":     {"n1 n2", "n1/db", enginetest.Container{Labels: task}, false},
 		"all nodes":        {"n2 n1", "db", enginetest.Container{Labels: task}, false},
+		"of no service":    {"n1 n2", "db", enginetest.Container{Labels: task}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			engines := enginetest.StartMany(t, 2)
@@ -125,6 +126,9 @@ func TestRemoveVolume_ofAnOlderCopyRemovesExitedTasksOnly(t *testing.T) {
 				engines[0].SetState(id, container.State{Status: "exited"})
 			}
 			swarm := new(clustertest.Swarm)
+			if name == "of no service" {
+				swarm.Unnamed = "db"
+			}
 			swarm.SetVolume("db", recordOn(c.record))
 			err := swarm.Manage(t, multiengine.Config{}, engines...).Volumes.RemoveVolume(t.Context(), c.ref, false)
 			if removed := len(engines[0].Requests("DELETE /containers/")) > 0; removed != c.removed || (removed && err != nil) {

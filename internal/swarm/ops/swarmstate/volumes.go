@@ -81,6 +81,9 @@ func (s *State) NeedsVolume(nodeID, name string) bool {
 	return dataspec.IsNeeded(s.view(), nodeID, name)
 }
 
+// MountsVolume implements state.Swarm.
+func (s *State) MountsVolume(name string) bool { return len(records.Users(s.view())[name]) > 0 }
+
 // removalTimeout limits the wait for a leader that does not reach a majority.
 const removalTimeout = 20 * time.Second
 
