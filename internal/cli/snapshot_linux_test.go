@@ -143,7 +143,7 @@ func TestSnapshotRestore_appliesTheShownPlanLikeADeploy(t *testing.T) {
 			"the plan", "Go on?", "shop runs", "status 0", "DryRun", "POST /skep/stacks/shop/queue", `{"Snapshots":["0123abcd"],"As"`,
 			`"shop_db","Action":"restore","Fields":["snapshot 0123abcd"]`, `"ok","Services":{"shop_db"`, "DELETE",
 		}},
-		{args: "-y --as trial shop", want: []string{"docker stack rm trial", "status 0", "/trial/queue", "!/stacks/shop"}},
+		{args: "-y --as trial shop", want: []string{"skep down --volumes --stack trial", "status 0", "/trial/queue", "!/stacks/shop"}},
 		{args: "-y --all --from /b", typed: "two\n", want: []string{"shop runs", "Run skep snapshot setup /b,", "status 0"}},
 		{args: "-y shop", update: "paused", want: []string{"restored, but not ready", "status 1", `"Outcome":"failed"`}},
 		{args: "-y shop", answer: `{"Done":true,"Error":"no room"}`, want: []string{"no room", "status 1", "!/deploys", "DELETE"}},

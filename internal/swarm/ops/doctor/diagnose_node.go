@@ -18,7 +18,7 @@ const (
 	// minCertificateLeft is below the fifth of its time at which a certificate is renewed at the latest.
 	minCertificateLeft = 0.15
 
-	// A disk is a fault from NearlyFull percent of its space on, or from full percent of its inodes.
+	// NearlyFull is the percentage of its space from which a disk is a fault. For its inodes, that is full.
 	NearlyFull, full = 90, 99
 )
 
