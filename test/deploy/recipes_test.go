@@ -23,7 +23,7 @@ const (
 // recipes is the project of testdata/recipes, with the blocks of commands in recipesPage.
 type recipes struct {
 	*project
-	dump, load, addUser, dropPassword string
+	dump, load, start, addUser, dropPassword string
 }
 
 // TestRecipes_forPostgreSQL runs the commands of the manual as they stand there.
@@ -47,13 +47,13 @@ func readRecipes(t *testing.T, p *project) recipes {
 	page, err := os.ReadFile(recipesPage)
 	must(t, err)
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	if len(blocks) != 4 {
-		t.Fatalf("%s has %d blocks of commands, and the test knows 4", recipesPage, len(blocks))
+	if len(blocks) != 5 {
+		t.Fatalf("%s has %d blocks of commands, and the test knows 5", recipesPage, len(blocks))
 	}
 	bin := t.TempDir()
 	must(t, os.Symlink(p.exe, filepath.Join(bin, "skep")))
-	p.env = []string{"PATH=" + bin + ":" + os.Getenv("PATH")}
-	return recipes{project: p, dump: blocks[0][1], load: blocks[1][1], addUser: blocks[2][1], dropPassword: blocks[3][1]}
+	p.env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + p.home}
+	return recipes{project: p, dump: blocks[0][1], load: blocks[1][1], start: blocks[2][1], addUser: blocks[3][1], dropPassword: blocks[4][1]}
 }
 
 func (p recipes) shell(t *testing.T, status int, script string) string {
@@ -62,21 +62,27 @@ func (p recipes) shell(t *testing.T, status int, script string) string {
 }
 
 func (p recipes) testUpgrade(t *testing.T) {
-	if count := strings.Count(p.dump+p.load, "\n"); count > 6 {
+	if count := strings.Count(p.dump+p.load+p.start, "\n"); count > 6 {
 		t.Errorf("the recipe has %d commands, want at most 6", count)
 	}
 	p.shell(t, succeeded, p.dump)
 	p.edit(t, "compose.yaml", "postgres:15", "postgres:17")
 	p.edit(t, "compose.yaml", "[pgdata:", "[pgdata17:")
 	p.edit(t, "compose.yaml", "  pgdata:", "  pgdata17:")
+	p.shell(t, succeeded, p.load)
+	t.Log("the user goes back, takes a second order, and tries again")
+	p.shell(t, succeeded, "skep rollback --yes; docker volume rm shop_pgdata17")
+	must(t, p.request(t.Context(), p.lab.Machines()[0], recipesPort))
+	p.shell(t, succeeded, p.dump)
 	out := p.shell(t, succeeded, p.load)
 	must(t, contains(out, `role "shop" already exists`, `database "shop" already exists`))
 	if count := strings.Count(out, "ERROR:"); count != 2 {
 		t.Errorf("psql reports %d errors, and the manual announces 2", count)
 	}
+	p.shell(t, succeeded, p.start)
 	must(t, p.request(t.Context(), p.lab.Machines()[0], recipesPort))
 	const query = `skep exec db psql -U shop -Atc "SELECT array_agg(id), current_setting('server_version') FROM orders"`
-	must(t, contains(p.shell(t, succeeded, query), "{1,2}|17."))
+	must(t, contains(p.shell(t, succeeded, query), "{1,2,3}|17."))
 	p.docker(t, "volume", "rm", "shop_pgdata")
 }
 
