@@ -13,7 +13,9 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -44,6 +46,9 @@ func Stop(ctx context.Context, cfg Config, in Selection) error {
 // Start starts the services that were stopped, and those that they wait for.
 func Start(ctx context.Context, cfg Config, in Selection) error {
 	return control(ctx, cfg, in, func(ctx context.Context, d *Deployment) error {
+		if err := d.checkReplicas(in); err != nil {
+			return err
+		}
 		return d.follow(ctx, d.stepsFor(d.withDependencies(in), d.changeToStart))
 	})
 }
@@ -52,6 +57,9 @@ func Start(ctx context.Context, cfg Config, in Selection) error {
 // selection names it. It also starts what Start would.
 func Restart(ctx context.Context, cfg Config, in Selection) error {
 	return control(ctx, cfg, in, func(ctx context.Context, d *Deployment) error {
+		if err := d.checkReplicas(in); err != nil {
+			return err
+		}
 		steps := d.stepsFor(d.withDependencies(in), d.changeToStart)
 		for _, s := range steps {
 			if slices.Contains(in.Services, s.Name) || in.has(s.Name) && !s.Job {
@@ -80,13 +88,31 @@ func control(ctx context.Context, cfg Config, in Selection, do func(context.Cont
 				return fmt.Errorf("service %s was removed meanwhile", name)
 			}
 		}
-		d.Plan.Services = d.deployedServices()
+		release, err := d.lastRelease(ctx)
+		if err != nil {
+			return err
+		}
+		d.Plan.Services = d.deployedServices(release)
 		return do(ctx, d)
 	})
 }
 
-// deployedServices returns the services of the stack, each after those that its label skep.after names.
-func (d *Deployment) deployedServices() (all []*plan.Service) {
+// lastRelease returns the newest deploy that has succeeded. It is empty if the history has none.
+func (d *Deployment) lastRelease(ctx context.Context) (history.Release, error) {
+	if err := d.read(ctx, d.readHistory); err != nil || d.state.History == nil {
+		return history.Release{}, err
+	}
+	deploys := d.state.History.Deploys
+	i := slices.IndexFunc(deploys, func(entry history.Deploy) bool { return entry.Outcome == history.OK })
+	if i < 0 {
+		return history.Release{}, nil
+	}
+	return d.api.Release(ctx, d.stack.Name, deploys[i].Number)
+}
+
+// deployedServices returns the services of the stack, each after those that it depends on. The label skep.after has the
+// dependencies with a condition, and only the release has those of a plain depends_on.
+func (d *Deployment) deployedServices(release history.Release) (all []*plan.Service) {
 	for _, name := range slices.Sorted(maps.Keys(d.state.Deployed)) {
 		old := &d.state.Services[slices.IndexFunc(d.state.Services, func(s swarm.Service) bool { return s.Spec.Name == name })]
 		if old.Spec.Labels[skeplabel.OneOff] != "" {
@@ -99,9 +125,31 @@ func (d *Deployment) deployedServices() (all []*plan.Service) {
 			}
 			s.After = append(s.After, other)
 		}
+		for _, released := range release.Services {
+			if released.Spec.Name == name {
+				s.After = lists.AppendNew(s.After, released.After...)
+			}
+		}
 		all = append(all, s)
 	}
 	return inOrder(all)
+}
+
+// checkReplicas returns an error if a service that the user has named was scaled to 0, so that nothing would start. It only
+// warns of other such services, since a stack may have tools that never run.
+func (d *Deployment) checkReplicas(in Selection) error {
+	for _, s := range d.Plan.Services {
+		mode := s.Spec.Mode.Replicated
+		if !in.has(s.Name) || mode == nil || mode.Replicas == nil || *mode.Replicas > 0 {
+			continue
+		}
+		problem := fmt.Errorf("service %s is scaled to 0; to run it, use docker service scale %[1]s=1, or skep deploy", s.Name)
+		if len(in.Services) > 0 && !skeplabel.HasStop(s.Spec.Labels) {
+			return problem
+		}
+		d.printf("Warning: %v", problem)
+	}
+	return nil
 }
 
 func (d *Deployment) canStop() bool {

@@ -23,7 +23,7 @@ services:
     environment: {RELEASE: "${RELEASE:-1}"}
     ports: ["8071:80"]
     deploy: {replicas: 2, update_config: {monitor: 1s}}
-    depends_on: {migrate: {condition: service_completed_successfully}}
+    depends_on: {migrate: {condition: service_completed_successfully}, agent: {condition: service_started}}
   migrate: {image: "tiny:1", command: tiny env, restart: "no"}
   db:
     image: tiny:1
@@ -128,13 +128,17 @@ func (p verbs) testOnly(t *testing.T) {
 func (p verbs) testStart(t *testing.T) {
 	migration := p.taskIDs(t, "service=shop_migrate")
 	runs := strings.Join(p.taskIDs(t, "service=shop_cron"), " ")
-	p.skep(t, "start")
+	p.skep(t, "start", "web") // and the agent, on which it depends
 	must(t, p.request(t.Context(), p.lab.Machines()[0], 8071))
 	must(t, contains(p.skep(t, "exec", "--index", "2", "web", "tiny", "env"), "RELEASE=1"))
 	wantSame(t, "tasks of the migration", p.taskIDs(t, "service=shop_migrate"), migration)
 	if agents := p.running(t, "shop_agent"); len(agents) != 2 {
 		t.Errorf("the global service has the tasks %s", agents)
 	}
+	p.docker(t, "service", "scale", "--detach", "shop_db=0")
+	must(t, contains(p.run(t, failed, p.exe, "start", "db"), "docker service scale shop_db=1"))
+	p.docker(t, "service", "scale", "--detach", "shop_db=1")
+	p.skep(t, "start")
 	eventually(t, func() error {
 		if strings.Join(p.taskIDs(t, "service=shop_cron"), " ") == runs {
 			return errors.New("the scheduled job has not run again")

@@ -26,7 +26,7 @@ func (p *planner) namesToReserve(s *stack.Service) (names []string) {
 	if !p.have.Skep || !slices.ContainsFunc(p.want.Networks, isShared) {
 		return nil
 	}
-	for _, other := range p.want.Services {
+	for _, other := range slices.Concat(p.want.Services, p.want.LeftOut) {
 		task := other.Spec.TaskTemplate
 		for _, a := range task.Networks {
 			if other.Spec.Name != s.Spec.Name && joins(a.Target) {

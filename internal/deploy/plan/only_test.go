@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/moby/moby/api/types/network"
+
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -33,6 +35,14 @@ func TestOnly_leavesTheOtherServicesAndWhatTheyUse(t *testing.T) {
 	if len(p.Services) != 1 || len(p.Contents) != 0 || len(p.LeftOut) != 2 || strings.Contains(p.String(), "--prune") {
 		t.Errorf("got\n%s", p)
 	}
+}
+
+func TestOnly_changesNothingInAServiceOfASharedNetwork(t *testing.T) {
+	const file = "services: {web: {image: a, networks: [default, edge]}, db: {image: a}}\nnetworks: {edge: {external: true}}"
+	w := newWorld(t)
+	w.Networks = []network.Summary{{Network: network.Network{Name: "edge", ID: "id-edge", Scope: "swarm", Driver: "overlay"}}}
+	w.deploy(file).Only = []string{"web"}
+	w.want(file, "keep service shop_web")
 }
 
 func TestOnly_refusesAServiceThatWouldWaitInVain(t *testing.T) {
@@ -67,6 +77,12 @@ func TestNew_refusesTheNameOfADeployedServiceOnlyAsAnArgument(t *testing.T) {
 	w.NameIsArgument = true
 	if _, err := plan.New(second, &w.State, false); err == nil || !strings.Contains(err.Error(), "run skep deploy --only web shop") {
 		t.Errorf("got %v", err)
+	}
+	service := &stack.Service{Spec: w.Services[0].Spec}
+	service.Spec.Name = "shop_web_web"
+	second = &stack.Stack{Name: "shop_web", Services: []*stack.Service{service}}
+	if _, err := plan.New(second, &w.State, false); err == nil || !strings.Contains(err.Error(), "run skep deploy --only web shop") {
+		t.Errorf("with the full name: got %v", err)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
@@ -175,16 +176,27 @@ func (p *planner) isOwn(labels map[string]string) bool { return labels[stack.Lab
 
 // checkName points out skep deploy SERVICE, typed like docker compose up SERVICE. It refuses that if a stack has the service.
 func (p *planner) checkName() {
-	if !p.want.NamedAfterService || len(p.have.Deployed) > 0 {
+	if len(p.have.Deployed) > 0 {
 		return
 	}
 	for _, s := range p.have.Services {
-		if other := s.Spec.Labels[stack.Label]; p.have.NameIsArgument && s.Spec.Name == stack.ServiceName(other, p.Stack) {
+		other := s.Spec.Labels[stack.Label]
+		short := strings.TrimPrefix(p.Stack, other+"_")
+		isInFiles := func(own *stack.Service) bool { return own.Spec.Name == stack.ServiceName(p.Stack, short) }
+		isFullName := other != "" && s.Spec.Name == p.Stack && slices.ContainsFunc(p.want.Services, isInFiles)
+		isShortName := p.want.NamedAfterService && s.Spec.Name == stack.ServiceName(other, p.Stack)
+		if isShortName {
+			short = p.Stack
+		}
+		if p.have.NameIsArgument && (isFullName || isShortName) {
 			p.problems = nil // they follow from the name
 			p.refuse("%s is a service of the stack %s, but here it would name a second stack with all services of the files; "+
-				"to release that service, run skep deploy --only %[1]s %[2]s; for a second stack, run skep deploy --stack %[1]s", p.Stack, other)
+				"to release that service, run skep deploy --only %s %[2]s; for a second stack, run skep deploy --stack %[1]s", p.Stack, other, short)
 			return
 		}
+	}
+	if !p.want.NamedAfterService {
+		return
 	}
 	const text = "%s is a service of the files, but here it names a new stack with all their services; " +
 		"to release only that service, use --only"
