@@ -55,13 +55,14 @@ func (s *swarm) testStackCommands(t *testing.T) {
 	s.docker(t, "service", "rm", "shop_web")
 	s.waitUntilStopped(t, "shop_web")
 	createWeb("later")
-	await("skep volume import --stack shop -i shop.tar", "docker service scale shop_db=0 shop_report=0 shop_web=0")
-	s.docker(t, "service", "scale", "--detach", "shop_db=0", "shop_report=0", "shop_web=0")
+	const stop = "skep stop shop_db shop_report shop_web"
+	await("skep volume import --stack shop -i shop.tar", stop)
+	t.Log(s.shell(t, dir, stop))
 	await("LC_ALL=C sed s/precious/spurious/ shop.tar | skep volume import --stack shop", "checksum is wrong")
 	must(t, contains(s.run(t, s.n2, "cat", "/mnt/shop/a/f"), "later"))
 	t.Log(s.shell(t, dir, "skep volume import -i shop.tar shop_rows; gzip <shop.tar | skep volume import --stack shop"))
-	s.update(t, "shop_db", "--replicas=1", "--label-add=skep.standby=1s", "--constraint-add=node.hostname!=n1")
-	s.update(t, "shop_web", "--replicas=1")
+	s.update(t, "shop_db", "--label-add=skep.standby=1s", "--constraint-add=node.hostname!=n1")
+	t.Log(s.shell(t, dir, "skep start shop_db shop_web"))
 	wantExported()
 
 	s.waitForStandby(t, "shop_rows", s.n3, time.Now())

@@ -145,7 +145,7 @@ func volumesToDelete(data *volumestatus.StackData) (names []string) {
 
 // isDeleted reports whether the command deletes a copy.
 func (f *downFlags) isDeleted(item volumestatus.DataItem) bool {
-	return item.Kind == volumestatus.StandbyItem || f.withVolumes && item.Stays == ""
+	return item.Stays == "" && (f.withVolumes || item.Kind == volumestatus.StandbyItem)
 }
 
 func describeItem(item volumestatus.DataItem) string {
@@ -198,7 +198,7 @@ func (f *downFlags) printResult(out io.Writer, in deploy.Selection, wasDeployed 
 	if len(kept) == 0 {
 		text.WriteString("No data of it stays on the nodes.\n")
 	} else {
-		text.WriteString("This data stays, without a standby and without new snapshots:\n")
+		text.WriteString("This data stays. Unless another stack uses it, nothing protects it any more:\n")
 	}
 	for _, item := range kept {
 		fmt.Fprintf(&text, "  %s\n", describeItem(item))

@@ -49,6 +49,7 @@ func (p dataPlan) confirm(cmd *cobra.Command, manager *skepclient.Client) (goesO
 		out.Paragraph("- ", line)
 	}
 	if command.IsDryRun(cmd) {
+		out.Paragraph("", "The managers check nodes and tasks only when the command runs, so they may still refuse it.")
 		return false, nil
 	}
 	err = command.Confirm(cmd, fmt.Sprintf("This changes the swarm at %s.", manager))
@@ -145,6 +146,9 @@ func (m *volumeMove) describe(v volumestatus.Volume, all []volumestatus.Volume) 
 		return v.Name + " stays where it is.", nil
 	}
 	text := fmt.Sprintf("%s moves from %s to %s. Its tasks stop for a moment.", v.Name, v.Current.Node, m.node)
+	if m.stack == "" {
+		text += " Their other volumes move along."
+	}
 	if !m.replace {
 		return text, nil
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -114,6 +115,24 @@ func TestList_keepsWhatIsNotOnlyTheStacks(t *testing.T) {
 	}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v and\n%s", err, strings.Join(got, "\n"))
+	}
+}
+
+func TestList_keepsAStandbyThatAnotherStackAsksFor(t *testing.T) {
+	s := newSwarm(t)
+	standby := &localvolume.Standby{ID: "a", Node: localvolume.Node{ID: "n2"}, Tokens: map[string]string{"shop_shared": "t"}}
+	s.update(func(tx *store.Tx) error { return records.PutStandby(tx, standby) })
+	for interval, want := range map[string]string{"": "", "1s": "the service reader asks for it"} {
+		s.update(func(tx *store.Tx) error {
+			reader := store.Copy(tx.Services.Get("reader"))
+			reader.Spec.Annotations = &swarmv1.Annotations{Name: "reader", Labels: map[string]string{string(skeplabel.Standby): interval}}
+			return tx.Update(reader)
+		})
+		data, err := s.request(nil, http.MethodGet, "")
+		i := slices.IndexFunc(data.Items, func(item volumestatus.DataItem) bool { return item.Kind == volumestatus.StandbyItem })
+		if err != nil || i < 0 || data.Items[i].Stays != want {
+			t.Errorf("with the interval %q: got %v and %+v, want a standby with the reason %q", interval, err, data.Items, want)
+		}
 	}
 }
 

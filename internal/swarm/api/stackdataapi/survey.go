@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -114,7 +115,9 @@ func (in *survey) describe(names []string, whyStays func(string) string) volumes
 	for _, name := range names {
 		stays := whyStays(name)
 		for _, item := range in.copiesOf(name) {
-			if item.Kind != volumestatus.StandbyItem { // a standby goes with the last service that asks for it
+			if item.Kind == volumestatus.StandbyItem {
+				item.Stays = in.whyStandbyStays(name)
+			} else {
 				item.Stays = cmp.Or(stays, item.Stays)
 			}
 			data.Items = append(data.Items, item)
@@ -124,6 +127,16 @@ func (in *survey) describe(names []string, whyStays func(string) string) volumes
 		}
 	}
 	return data
+}
+
+// whyStandbyStays returns why the standby of a volume outlasts the stack, or "". It goes with the last service that asks for it.
+func (in *survey) whyStandbyStays(name string) string {
+	for _, u := range in.users[name] {
+		if records.StackOf(u.Service) != in.stack && skeplabel.StandbyOf(u.Service.GetSpec().GetAnnotations()) > 0 {
+			return "the service " + u.Name() + " asks for it"
+		}
+	}
+	return ""
 }
 
 // obstaclesOf returns why a copy cannot be deleted now.

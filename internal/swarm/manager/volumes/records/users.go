@@ -2,7 +2,9 @@ package records
 
 import (
 	"cmp"
+	"maps"
 	"slices"
+	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/lists"
@@ -36,8 +38,9 @@ func CheckUnwritten(v *store.View, r *localvolume.Record, chosen string) error {
 			// node could never be given up.
 			counts := !tasks.NodeDown(n) || (tasks.Wanted(t) && t.GetJobIteration() == nil)
 			if m.WritesAtHome() && r.SeparateCopy(service) == nil && counts {
-				return Conflict("task %s writes to volume %s on %s; stop it first, for example with docker service scale %s=0",
-					swarmv1.TaskName(t), r.Name, localvolume.NodeOf(n), service)
+				owner := &swarmv1.Service{Spec: &swarmv1.ServiceSpec{Annotations: t.GetServiceAnnotations()}} // it may have been removed
+				return Conflict("task %s writes to volume %s on %s; stop it first, for example with %s",
+					swarmv1.TaskName(t), r.Name, localvolume.NodeOf(n), StopCommand(owner))
 			}
 		}
 	}
@@ -109,6 +112,24 @@ func (u *User) Name() string { return NameOf(u.Service) }
 
 // NameOf returns the name of a service, which may be nil.
 func NameOf(s *swarmv1.Service) string { return s.GetSpec().GetAnnotations().GetName() }
+
+// StopCommand returns a line of commands that stops some services. skep stop takes only those of a stack, and one stack at a time.
+func StopCommand(services ...*swarmv1.Service) string {
+	byStack := map[string][]string{}
+	for _, s := range services {
+		byStack[StackOf(s)] = append(byStack[StackOf(s)], NameOf(s))
+	}
+	var commands []string
+	for _, stack := range slices.Sorted(maps.Keys(byStack)) {
+		names := slices.Sorted(slices.Values(byStack[stack]))
+		if stack == "" {
+			commands = append(commands, "docker service scale "+strings.Join(names, "=0 ")+"=0")
+		} else {
+			commands = append(commands, "skep stop "+strings.Join(names, " "))
+		}
+	}
+	return strings.Join(commands, " && ")
+}
 
 // Users returns the users of all local volumes, by volume. Services come before jobs, and older ones first.
 func Users(v *store.View) map[string][]*User {

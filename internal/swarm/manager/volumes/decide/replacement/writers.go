@@ -2,7 +2,6 @@ package replacement
 
 import (
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -80,7 +79,7 @@ func isRestored(op *records.Operation, t *swarmv1.Task) bool {
 // checkOtherUsers returns an error if an import or a restore would take the data from under a service that nobody has
 // stopped. If these are ordinary services, the error has one command that stops them all.
 func checkOtherUsers(v *store.View, op *records.Operation) error {
-	var stops []string
+	var users []*swarmv1.Service
 	for _, r := range op.Records {
 		for t := range v.Tasks.All() {
 			if isRestored(op, t) || !isInTheWay(v, t, r) {
@@ -91,17 +90,16 @@ func checkOtherUsers(v *store.View, op *records.Operation) error {
 				return records.Conflict("task %s on %s uses %s; stop it first", swarmv1.TaskName(t),
 					localvolume.NodeOf(v.Nodes.Get(t.GetNodeId())), r.Name)
 			}
-			stops = lists.AppendNew(stops, records.NameOf(s)+"=0")
+			users = lists.AppendNew(users, s)
 		}
 	}
-	if len(stops) == 0 {
+	if len(users) == 0 {
 		return nil
 	}
-	slices.Sort(stops)
 	if op.Kind == localvolume.RestoreMove {
-		return records.Conflict("services that are not restored use the data; stop them first: docker service scale %s", strings.Join(stops, " "))
+		return records.Conflict("services that are not restored use the data; stop them first: %s", records.StopCommand(users...))
 	}
-	return records.Conflict("tasks use the data; stop them first: docker service scale %s", strings.Join(stops, " "))
+	return records.Conflict("tasks use the data; stop them first: %s", records.StopCommand(users...))
 }
 
 // isInTheWay reports whether a task should go on running, and either mounts some of the data on its target, or writes to the
