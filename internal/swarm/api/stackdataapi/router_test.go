@@ -119,19 +119,33 @@ func TestList_keepsWhatIsNotOnlyTheStacks(t *testing.T) {
 }
 
 func TestList_keepsAStandbyThatAnotherStackAsksFor(t *testing.T) {
-	s := newSwarm(t)
 	standby := &localvolume.Standby{ID: "a", Node: localvolume.Node{ID: "n2"}, Tokens: map[string]string{"shop_shared": "t"}}
-	s.update(func(tx *store.Tx) error { return records.PutStandby(tx, standby) })
-	for interval, want := range map[string]string{"": "", "1s": "the service reader asks for it"} {
+	labels := map[string]string{string(skeplabel.Standby): "1s"}
+	for name, c := range map[string]struct {
+		labels map[string]string
+		writes bool
+		want   string
+	}{
+		"a writer with the label":    {labels: labels, writes: true, want: "the service other asks for it"},
+		"a writer without the label": {writes: true},
+		"a reader with the label":    {labels: labels},
+	} {
+		s := newSwarm(t)
+		s.update(func(tx *store.Tx) error { return records.PutStandby(tx, standby) })
+		r := *records.Get(s.store.View(), "shop_shared")
+		r.Owner = "shop_db"
+		s.update(func(tx *store.Tx) error { return records.Put(tx, &r) })
+		container := &swarmv1.ContainerSpec{Mounts: []*swarmv1.Mount{{Type: swarmv1.Mount_VOLUME, Source: r.Name, Readonly: !c.writes}}}
 		s.update(func(tx *store.Tx) error {
-			reader := store.Copy(tx.Services.Get("reader"))
-			reader.Spec.Annotations = &swarmv1.Annotations{Name: "reader", Labels: map[string]string{string(skeplabel.Standby): interval}}
-			return tx.Update(reader)
+			return tx.Create(&swarmv1.Service{Id: "other", Spec: &swarmv1.ServiceSpec{
+				Annotations: &swarmv1.Annotations{Name: "other", Labels: c.labels},
+				Task:        &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}},
+			}})
 		})
 		data, err := s.request(nil, http.MethodGet, "")
 		i := slices.IndexFunc(data.Items, func(item volumestatus.DataItem) bool { return item.Kind == volumestatus.StandbyItem })
-		if err != nil || i < 0 || data.Items[i].Stays != want {
-			t.Errorf("with the interval %q: got %v and %+v, want a standby with the reason %q", interval, err, data.Items, want)
+		if err != nil || i < 0 || data.Items[i].Stays != c.want {
+			t.Errorf("%s: got %v and %+v, want a standby with the reason %q", name, err, data.Items, c.want)
 		}
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/swarm/access/scope"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -131,8 +131,9 @@ func (in *survey) describe(names []string, whyStays func(string) string) volumes
 
 // whyStandbyStays returns why the standby of a volume outlasts the stack, or "". It goes with the last service that asks for it.
 func (in *survey) whyStandbyStays(name string) string {
+	r := records.GetOrNew(in.view, name)
 	for _, u := range in.users[name] {
-		if records.StackOf(u.Service) != in.stack && skeplabel.StandbyOf(u.Service.GetSpec().GetAnnotations()) > 0 {
+		if records.StackOf(u.Service) != in.stack && datagroup.AsksForStandby(u, r) {
 			return "the service " + u.Name() + " asks for it"
 		}
 	}
