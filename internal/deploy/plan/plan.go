@@ -179,21 +179,11 @@ func (p *planner) checkName() {
 	if len(p.have.Deployed) > 0 {
 		return
 	}
-	for _, s := range p.have.Services {
-		other := s.Spec.Labels[stack.Label]
-		short := strings.TrimPrefix(p.Stack, other+"_")
-		isInFiles := func(own *stack.Service) bool { return own.Spec.Name == stack.ServiceName(p.Stack, short) }
-		isFullName := other != "" && s.Spec.Name == p.Stack && slices.ContainsFunc(p.want.Services, isInFiles)
-		isShortName := p.want.NamedAfterService && s.Spec.Name == stack.ServiceName(other, p.Stack)
-		if isShortName {
-			short = p.Stack
-		}
-		if p.have.NameIsArgument && (isFullName || isShortName) {
-			p.problems = nil // they follow from the name
-			p.refuse("%s is a service of the stack %s, but here it would name a second stack with all services of the files; "+
-				"to release that service, run skep deploy --only %s %[2]s; for a second stack, run skep deploy --stack %[1]s", p.Stack, other, short)
-			return
-		}
+	if other, service := p.findServiceNamedLikeStack(); service != "" && p.have.NameIsArgument {
+		p.problems = nil // they follow from the name
+		p.refuse("%s is a service of the stack %s, but here it would name a second stack with all services of the files; "+
+			"to release that service, run skep deploy --only %s %[2]s; for a second stack, run skep deploy --stack %[1]s", p.Stack, other, service)
+		return
 	}
 	if !p.want.NamedAfterService {
 		return
@@ -204,6 +194,23 @@ func (p *planner) checkName() {
 	if len(p.problems) > 0 { // they may follow from it
 		p.refuse(text, p.Stack)
 	}
+}
+
+// findServiceNamedLikeStack looks for a service of the files that another stack has deployed, and that has the new stack's name
+// as its short or its full name. It returns that other stack and the short name, or two empty strings.
+func (p *planner) findServiceNamedLikeStack() (otherStack, shortName string) {
+	for _, s := range p.have.Services {
+		other := s.Spec.Labels[stack.Label]
+		if p.want.NamedAfterService && s.Spec.Name == stack.ServiceName(other, p.Stack) {
+			return other, p.Stack
+		}
+		short, hasPrefix := strings.CutPrefix(p.Stack, other+"_")
+		isInFiles := func(own *stack.Service) bool { return own.Spec.Name == stack.ServiceName(p.Stack, short) }
+		if s.Spec.Name == p.Stack && hasPrefix && slices.ContainsFunc(p.want.Services, isInFiles) {
+			return other, short
+		}
+	}
+	return "", ""
 }
 
 func (p *planner) planBuilds() {

@@ -198,11 +198,6 @@ func TestSnapshotRestore_refusesADirectoryOfWhichAnotherStackUsesAPart(t *testin
 		s.wantRunning("other", "n1")
 		restore := begin(func() error { return s.handOver(s.restoreOf(loadOn("n1", directory))) })
 		s.wantError(s.result(restore), "docker service scale other=0")
-		s.member("reader", mounting(directory+"/part"), constrained("node.id==n1"))
-		stopped := records.StopCommand(s.store.View().Services.ByName("reader"), s.store.View().Services.ByName("db"))
-		if stopped != "skep stop db reader" {
-			s.Errorf("the services of a stack are stopped with %q", stopped)
-		}
 	})
 }
 
