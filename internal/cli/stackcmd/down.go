@@ -198,7 +198,7 @@ func (f *downFlags) printResult(out io.Writer, in deploy.Selection, wasDeployed 
 	if len(kept) == 0 {
 		text.WriteString("No data of it stays on the nodes.\n")
 	} else {
-		text.WriteString("This data stays. Unless another stack uses it, nothing protects it any more:\n")
+		text.WriteString("This data stays, unprotected unless another stack asks for its protection:\n")
 	}
 	for _, item := range kept {
 		fmt.Fprintf(&text, "  %s\n", describeItem(item))
