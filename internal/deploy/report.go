@@ -34,6 +34,9 @@ const (
 func (r *rollout) report(ctx context.Context, hasFailed bool) {
 	isFailed := func(s *step) bool { return !s.bystander && s.status.State == progress.Failed }
 	hasTimedOut := hasFailed && !slices.ContainsFunc(r.steps, isFailed)
+	if hasFailed && !hasTimedOut {
+		r.refreshCulprits(ctx)
+	}
 	for _, s := range r.steps {
 		if s.bystander {
 			r.reportBystander(s)
@@ -59,6 +62,22 @@ func (r *rollout) report(ctx context.Context, hasFailed bool) {
 			r.printHealth(ctx, s.Name, task)
 		}
 		r.printf("")
+	}
+}
+
+// refreshCulprits looks again for the tasks that have made steps fail. poll reads the tasks before the services, so it can see
+// an update that has paused, but not yet the task that has failed. Without an answer, the earlier tasks remain.
+func (r *rollout) refreshCulprits(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
+	defer cancel()
+	snapshots, err := r.poll(ctx)
+	if err != nil {
+		return
+	}
+	for _, s := range r.steps {
+		if snapshot, exists := snapshots[s.Name]; exists && s.status.State == progress.Failed {
+			s.status.Culprit = cmp.Or(s.tracker.Observe(snapshot, time.Now()).Culprit, s.status.Culprit)
+		}
 	}
 }
 
