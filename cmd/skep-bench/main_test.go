@@ -11,12 +11,16 @@ import (
 )
 
 func TestParse_acceptsAllCommandLinesOfTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/benchmarks.md")
-	if err != nil {
-		t.Fatal(err)
+	var pages []byte
+	for _, path := range []string{"../../docs/reference/benchmarks.md", "../../docs/design/benchmarks.md"} {
+		page, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages = append(pages, page...)
 	}
 	shown := map[string]bool{}
-	for _, line := range regexp.MustCompile("skep-bench ([a-z]+)([^`#\n]*)").FindAllStringSubmatch(string(page), -1) {
+	for _, line := range regexp.MustCompile("skep-bench ([a-z]+)([^`#\n]*)").FindAllStringSubmatch(string(pages), -1) {
 		name, args := line[1], strings.Fields(line[2])
 		shown[name] = true
 		if _, err := parse(name, args, new(scenario.Env), io.Discard); err != nil {
