@@ -25,7 +25,7 @@ import (
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
-// TestLostManager carries out the procedure of docs/operating/security.md. The lost machine keeps running, and
+// TestLostManager carries out the procedure of docs/operating/disasters.md. The lost machine keeps running, and
 // the test tries all that is on its disk: its certificate, the key of the root and the join tokens.
 func TestLostManager(t *testing.T) {
 	s := newCluster(t, 3)

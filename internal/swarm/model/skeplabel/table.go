@@ -131,7 +131,7 @@ var table = []Label{
 			"It implies `skep.volume-policy=wait`",
 		checkBy(parseStandby, checkStandby)},
 	{Failover, OnService, "`auto`, `manual`, `15s`",
-		"whether [the standby takes over by itself](../operating/failover.md) when the home is lost, which gives up the " +
+		"whether [the standby takes over by itself](../operating/standby.md) when the home is lost, which gives up the " +
 			"newest writes. A duration, from `10s` to `1h`, says how long skep waits for a silent home. " +
 			"It needs `skep.standby`. The default is `manual`",
 		checkBy(parseFailover, checkFailover)},
