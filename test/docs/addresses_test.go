@@ -13,6 +13,19 @@ import (
 // pageAddress matches the address of a page in the source tree or in the package, with an optional heading.
 var pageAddress = regexp.MustCompile(`[^\w-]docs/([\w/-]+\.md)(?:#([\w-]+))?`)
 
+// releasedAddresses are the pages that messages and units of released versions name. They must keep existing.
+var releasedAddresses = []string{
+	"docs/manage/using.md",
+	"docs/operating/backups.md",
+	"docs/operating/btrfs.md",
+	"docs/operating/machines.md",
+	"docs/start/install.md",
+	"docs/upgrading.md",
+}
+
+// indexPages link to further pages, which therefore need no link from the README.
+var indexPages = []string{"docs/manage/using.md"}
+
 // Messages, alerts, units, the UI and comments name pages of the manual.
 func TestAddresses_inTheSourceLeadToPages(t *testing.T) {
 	pages := map[string]page{}
@@ -29,7 +42,9 @@ func TestAddresses_inTheSourceLeadToPages(t *testing.T) {
 			}
 		}
 	}
-	follow("a message of release 0.2.0", "see docs/upgrading.md")
+	for _, address := range releasedAddresses {
+		follow("a released version", " "+address)
+	}
 	for _, top := range []string{"CONTRIBUTING.md", "Makefile", "api", "bench", "cmd", "demo", "internal", "packaging", "scripts", "test"} {
 		err := filepath.WalkDir(filepath.Join(root, top), func(path string, entry fs.DirEntry, err error) error {
 			if err != nil || !entry.Type().IsRegular() {
@@ -50,12 +65,25 @@ func TestAddresses_inTheSourceLeadToPages(t *testing.T) {
 
 func TestREADME_linksToEachPageForUsers(t *testing.T) {
 	pages := readPages(t)
-	readme := pages[slices.IndexFunc(pages, func(p page) bool { return p.path == root+"/README.md" })]
+	linked := map[string]bool{}
+	addLinksOf := func(path string) {
+		from := pages[slices.IndexFunc(pages, func(p page) bool { return p.path == root+"/"+path })]
+		for _, link := range from.links {
+			file, _, _ := strings.Cut(link, "#")
+			linked[filepath.Join(filepath.Dir(path), file)] = true
+		}
+	}
+	addLinksOf("README.md")
+	for _, path := range indexPages {
+		if linked[path] {
+			addLinksOf(path)
+		}
+	}
 	for _, p := range pages {
 		path := strings.TrimPrefix(p.path, root+"/")
 		forUsers := strings.HasPrefix(path, "docs/") && !strings.HasPrefix(path, "docs/design/")
-		if forUsers && !slices.Contains(readme.links, path) {
-			t.Errorf("the README has no link to %s", path)
+		if forUsers && !linked[path] {
+			t.Errorf("neither the README nor an index page has a link to %s", path)
 		}
 	}
 }
