@@ -36,19 +36,27 @@ func readConfig(dir string) (configFile, error) {
 
 // contextFile is the part of a docker context that matters here.
 type contextFile struct {
+	Metadata  struct{ Description string }
 	Endpoints map[string]struct {
 		Host          string
 		SkipTLSVerify bool
 	}
 }
 
-// fromContext returns the endpoint of a docker context. Its files are in directories that are named by
-// the hash of its name.
-func fromContext(dir, name string) (*Endpoint, error) {
+// contextID returns the name of the directories with the files of a docker context.
+func contextID(name string) string {
 	sum := sha256.Sum256([]byte(name))
-	id := hex.EncodeToString(sum[:])
+	return hex.EncodeToString(sum[:])
+}
+
+func contextPath(dir, name string) string {
+	return filepath.Join(dir, "contexts", "meta", contextID(name), "meta.json")
+}
+
+// fromContext returns the endpoint of a docker context.
+func fromContext(dir, name string) (*Endpoint, error) {
 	var file contextFile
-	err := readJSON(filepath.Join(dir, "contexts", "meta", id, "meta.json"), &file)
+	err := readJSON(contextPath(dir, name), &file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("there is no docker context %q in %s: docker context ls shows those that exist", name, dir)
 	}
@@ -60,7 +68,7 @@ func fromContext(dir, name string) (*Endpoint, error) {
 		return nil, fmt.Errorf("docker context %q has no Docker API", name)
 	}
 	e := &Endpoint{Context: name}
-	certificates := filepath.Join(dir, "contexts", "tls", id, "docker")
+	certificates := filepath.Join(dir, "contexts", "tls", contextID(name), "docker")
 	_, err = os.Stat(certificates)
 	secure := err == nil || docker.SkipTLSVerify
 	if e.Host, err = complete(docker.Host, secure); err == nil && secure && strings.HasPrefix(e.Host, "tcp://") {

@@ -64,7 +64,17 @@ func parseRemote(address string) (*remote, error) {
 		arguments = append(arguments, "--host", "unix://"+socket)
 	}
 	arguments = append(arguments, "system", "dial-stdio")
-	return &remote{name: u.Hostname(), arguments: arguments, handshakes: make(chan struct{}, maxHandshakes)}, nil
+	return newRemote(u.Hostname(), arguments), nil
+}
+
+func newRemote(name string, arguments []string) *remote {
+	return &remote{name: name, arguments: arguments, handshakes: make(chan struct{}, maxHandshakes)}
+}
+
+// SSHDialer returns a function that starts ssh with arguments, and returns its standard streams as a connection. name is
+// the machine's name in errors.
+func SSHDialer(name string, arguments []string) func(ctx context.Context, _, _ string) (net.Conn, error) {
+	return newRemote(name, arguments).dial
 }
 
 // dial starts an ssh process, and returns its standard streams as a connection. Whether it can log in
