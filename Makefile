@@ -198,10 +198,10 @@ bench-check: ## fails if skep needs more memory, allocations, messages, requests
 
 ## Packages
 
-packages: ## .deb, .rpm and container images of the last commit, in bin/packages
+packages: build ## .deb, .rpm and container images of the last commit, in bin/packages
 	packaging/build.sh bin/packages
 
-test-packages: packages ## the packages, skep socket and the tutorial on machines with systemd; needs root, Debian, Traefik
+test-packages: packages ## the packages, skep install and the tutorial on machines with systemd; needs root, Debian, Traefik
 	packaging/test.sh bin/packages
 
 test-machines: setup ## the package on virtual machines with Debian's kernel; needs root and Debian; JOURNEYS=reboot

@@ -102,12 +102,17 @@ func newRootCommand(getenv func(string) string) *cobra.Command {
 		Short: "Run your Compose file on several machines",
 		Long: `Run your Compose file on several machines. skep makes Docker Engines a swarm.
 
-First steps, as root:
+First steps, on your laptop:
 
-  skep socket on      on each machine: docker then talks to skep
-  docker swarm init   on the first: prints a line to paste on the others
-  skep deploy         beside your compose.yaml: shows a plan, and carries it out
-  skep status         whether all runs, and is protected
+  skep install USER@HOST...   makes a swarm of your machines, over SSH
+  skep deploy                 beside your compose.yaml: plans, and carries out
+  skep status                 whether all runs, and is protected
+
+To make a swarm by hand instead, install the package on each machine, and as root:
+
+  skep socket on                    on each: docker then talks to skep
+  docker swarm init                 on the first
+  docker swarm join-token manager   prints a line to paste on two others
 
 Keep your tools: docker exec, logs and ps reach the containers of all machines.
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/crypto/ssh"
-	"golang.org/x/term"
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/lib/restic"
@@ -131,21 +130,14 @@ func readSSHKey(path string) (string, error) {
 	return strings.TrimSpace(strings.ReplaceAll(string(key), "\r", "")) + "\n", nil
 }
 
-// askPassword asks twice for a setup, since that may create the repository. Raw mode lets Ctrl-C end the question.
+// askPassword asks twice for a setup, since that may create the repository.
 func askPassword(cmd *cobra.Command) (string, error) {
-	in, _ := cmd.InOrStdin().(*os.File) // nil has an invalid descriptor
-	state, err := term.MakeRaw(int(in.Fd()))
-	if err != nil {
+	password, err := command.AskPassword(cmd, "Password of the repository: ") // empty after another error, and then refused
+	if errors.Is(err, command.ErrNoTerminal) {
 		return "", errors.New("the repository needs a password: use --password-file, RESTIC_PASSWORD_FILE or RESTIC_PASSWORD")
 	}
-	defer func() { _ = term.Restore(int(in.Fd()), state) }()
-	terminal := term.NewTerminal(struct {
-		io.Reader
-		io.Writer
-	}{in, cmd.ErrOrStderr()}, "")
-	password, _ := terminal.ReadPassword("Password of the repository: ") // empty after an error, and then refused
 	if password != "" && cmd.Name() == "setup" {
-		if again, _ := terminal.ReadPassword("The same password again: "); again != password {
+		if again, _ := command.AskPassword(cmd, "The same password again: "); again != password {
 			return "", errors.New("the passwords differ; nothing was changed")
 		}
 	}

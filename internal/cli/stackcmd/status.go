@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -67,6 +68,9 @@ func runStatus(cmd *cobra.Command, f *stackFlags) error {
 	status, err := api.Status(ctx)
 	if errors.Is(err, skepclient.ErrTooOld) {
 		return fmt.Errorf("%w; until then, run skep doctor", err)
+	}
+	if err != nil && strings.HasPrefix(api.Endpoint.Host, "ssh://") {
+		return fmt.Errorf("%s gives no status: %w\nIf that machine is down, ask another manager: skep status -H ssh://USER@HOST", api, err)
 	}
 	if err != nil {
 		return err

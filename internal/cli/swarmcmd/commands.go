@@ -6,7 +6,7 @@ import "github.com/spf13/cobra"
 // Commands returns the commands of this group.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
-		newSocketCommand(), newDaemonCommand(), newTakeoverCommand(), newUICommand(),
+		newInstallCommand(), newSocketCommand(), newDaemonCommand(), newTakeoverCommand(), newUICommand(),
 		newImageCommand(), newVolumeCommand(), newUserCommand(), newDrainCommand(), newNotifyCommand(),
 	}
 }

@@ -294,7 +294,7 @@ func (f *daemonFlags) config(getenv func(string) string, logger *slog.Logger) (d
 	}
 	switch {
 	case len(f.join) > 0 && token == "":
-		return cfg, command.Usagef("--join needs a token: docker swarm join-token worker shows it on a manager")
+		return cfg, command.Usagef("--join needs a token: docker swarm join-token manager, or worker, shows one on a manager")
 	case len(f.join) > 0:
 		cfg.Node.Join = &node.JoinRequest{RemoteAddrs: f.join, Token: token}
 	case f.token != "" || f.tokenFile != "":

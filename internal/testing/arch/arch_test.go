@@ -24,7 +24,8 @@ const (
 // folders maps each folder of internal/ to the other folders that it may import. CONTRIBUTING.md has the
 // same as a picture. All may import lib/ and api/.
 var folders = map[string][]string{
-	"cli":         {"daemon", "deploy", "ui", "takeover", "lab", "skepclient", "swarm", "standalone", "multiengine", "docker"},
+	"install":     {"skepclient", "swarm", "multiengine", "docker"},
+	"cli":         {"daemon", "deploy", "ui", "install", "takeover", "lab", "skepclient", "swarm", "standalone", "multiengine", "docker"},
 	"daemon":      {"swarm", "standalone", "multiengine", "docker"},
 	"ui":          {"deploy", "skepclient", "swarm", "multiengine", "docker"},
 	"deploy":      {"skepclient", "swarm", "multiengine", "docker"},

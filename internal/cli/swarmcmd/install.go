@@ -1,0 +1,286 @@
+package swarmcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/screen"
+	"github.com/skep/skep/internal/cli/statustext"
+	"github.com/skep/skep/internal/docker/dockerhost"
+	"github.com/skep/skep/internal/install"
+	"github.com/skep/skep/internal/install/machine"
+	"github.com/skep/skep/internal/install/packagedir"
+	"github.com/skep/skep/internal/install/rootshell"
+	"github.com/skep/skep/internal/skepclient"
+)
+
+// finalStatusTimeout limits the status at the end of an installation. It includes a new login over SSH.
+const finalStatusTimeout = 2 * time.Minute
+
+type installFlags struct {
+	packages, context, network string
+	noTasks                    []string
+}
+
+func newInstallCommand() *cobra.Command {
+	var f installFlags
+	cmd := &cobra.Command{
+		Use:   "install [flags] [USER@]HOST[:PORT]...",
+		Short: "Make a swarm of machines over SSH, add to it, or upgrade it",
+		Long: `Make a swarm of machines over SSH, add to it, or upgrade it.
+
+Name all machines of the swarm each time. The command examines them, shows a plan, and asks in a terminal. It installs Docker
+and restic from the distribution if they are missing, and skep's package. It prefers the machines' private network, and opens
+skep's ports only to these machines. Up to three of them become managers. It stops no container.
+
+Running it again does what is missing: it adds machines, promotes managers, and upgrades skep on one machine after the other,
+the leader last. It stops at the first machine that does not come back healthy.
+
+It logs in with your ssh, as root or as a user with sudo. It makes a docker context for the swarm, and ends with skep status.`,
+		Example: `  skep install root@n1.example.com root@n2.example.com root@n3.example.com
+  skep install admin@n1 admin@n2 --no-tasks admin@small`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return runInstall(cmd, f, args) },
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.packages, "packages", "",
+		"`DIRECTORY` with skep's packages (default: bin/packages, the current directory, or beside this program)")
+	flags.StringVar(&f.context, "context", "skep", "`NAME` of the docker context for the swarm")
+	flags.StringVar(&f.network, "network", "", "use the addresses in this `SUBNET` for new machines, such as 10.0.0.0/24")
+	flags.StringArrayVar(&f.noTasks, "no-tasks", nil, "a further `MACHINE` that runs no tasks, such as a small third manager")
+	command.AddPlanFlags(cmd)
+	return cmd
+}
+
+func runInstall(cmd *cobra.Command, f installFlags, args []string) error {
+	hosts, err := parseHosts(args, f.noTasks)
+	if err != nil {
+		return err
+	}
+	var network netip.Prefix
+	if f.network != "" {
+		if network, err = netip.ParsePrefix(f.network); err != nil {
+			return command.Usagef("--network %s is not a subnet such as 10.0.0.0/24", f.network)
+		}
+	}
+	dockerContext, err := dockerhost.ReadContext(f.context, os.Getenv)
+	if err != nil {
+		return err
+	}
+	packages, err := packagedir.Find(packageDirs(f.packages)...)
+	if err != nil {
+		return err
+	}
+	disconnect, err := connectHosts(cmd, hosts)
+	defer disconnect()
+	if err != nil {
+		return unchanged(cmd, err)
+	}
+	survey, err := install.Examine(cmd.Context(), hosts, network)
+	if err != nil {
+		return unchanged(cmd, err)
+	}
+	plan, err := install.Decide(survey, packages)
+	if err != nil {
+		return unchanged(cmd, err)
+	}
+	contextHost, err := plan.ContextHost(dockerContext)
+	if err != nil {
+		return unchanged(cmd, err)
+	}
+	if err := confirmInstall(cmd, plan, dockerContext, contextHost); err != nil || command.IsDryRun(cmd) {
+		return err
+	}
+	if err := applyInstall(cmd, plan); err != nil {
+		return err
+	}
+	if err := saveContext(dockerContext, contextHost, plan.ContextDescription()); err != nil {
+		return fmt.Errorf("the swarm is ready, but its docker context was not saved: %w", err)
+	}
+	return printFinalStatus(cmd, dockerContext.Name)
+}
+
+// parseHosts returns the machines of the arguments, followed by those that only --no-tasks names.
+func parseHosts(args, noTasks []string) ([]*install.Host, error) {
+	var hosts []*install.Host
+	for i, text := range slices.Concat(args, noTasks) {
+		target, err := rootshell.ParseTarget(text)
+		if err != nil {
+			return nil, command.Usagef("%w", err)
+		}
+		known := slices.IndexFunc(hosts, func(h *install.Host) bool { return h.Target == target })
+		if known < 0 {
+			known = len(hosts)
+			hosts = append(hosts, &install.Host{Target: target})
+		}
+		hosts[known].RunsNoTasks = i >= len(args)
+	}
+	return hosts, nil
+}
+
+// packageDirs returns the directories in which to look for packages. make build and make packages write bin/skep and bin/packages.
+func packageDirs(flag string) []string {
+	if flag != "" {
+		return []string{flag}
+	}
+	dirs := []string{filepath.Join("bin", "packages"), "."}
+	if program, err := os.Executable(); err == nil {
+		dirs = append(dirs, filepath.Join(filepath.Dir(program), "packages"), filepath.Dir(program))
+	}
+	return dirs
+}
+
+// connectHosts logs in to one host after the other, because ssh and sudo may ask questions. The caller calls disconnect, also
+// after an error.
+func connectHosts(cmd *cobra.Command, hosts []*install.Host) (disconnect func(), _ error) {
+	var shells []*rootshell.Shell
+	var clients []*skepclient.Client
+	disconnect = func() {
+		for _, api := range clients {
+			_ = api.Close() // it only ends idle connections
+		}
+		for _, shell := range shells {
+			shell.Close()
+		}
+	}
+	var passwords rootshell.Passwords
+	if screen.IsTerminal(cmd.InOrStdin()) {
+		passwords.Ask = func(target rootshell.Target) (string, error) {
+			password, err := command.AskPassword(cmd, "Password of "+target.String()+" for sudo: ")
+			if err != nil {
+				return "", context.Canceled
+			}
+			return password, nil
+		}
+	}
+	var errs []error
+	for _, h := range hosts {
+		shell, err := rootshell.Open(cmd.Context(), h.Target, &passwords)
+		if errors.Is(err, context.Canceled) {
+			return disconnect, errors.New("canceled")
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", h.Target, err))
+			continue
+		}
+		shells = append(shells, shell)
+		system := machine.New(shell)
+		api, err := system.Connect()
+		if err != nil {
+			return disconnect, err
+		}
+		clients = append(clients, api)
+		h.System = system
+		h.API = api
+	}
+	return disconnect, errors.Join(errs...)
+}
+
+// unchanged returns an error that has come before the first change.
+func unchanged(cmd *cobra.Command, err error) error {
+	if cmd.Context().Err() != nil {
+		return errors.New("canceled; nothing was changed")
+	}
+	return fmt.Errorf("%w\nNothing was changed on any machine", err)
+}
+
+// confirmInstall prints the plan, and asks if it changes anything.
+func confirmInstall(cmd *cobra.Command, plan *install.Plan, dockerContext *dockerhost.Context, contextHost string) error {
+	out := screen.New(cmd.OutOrStdout())
+	fmt.Fprintf(out, "Plan for skep %s, from %s:\n", plan.Packages.Version, plan.Packages.Dir)
+	for _, step := range plan.Steps {
+		fmt.Fprintf(out, "  %s at %s, %s\n", step.Name, step.Address, step.Role())
+		for _, action := range plan.Actions(step) {
+			out.Paragraph("    ", action)
+		}
+	}
+	fmt.Fprintln(out)
+	notes := plan.Notes()
+	switch {
+	case dockerContext.Host == "":
+		notes = append(notes, fmt.Sprintf("docker and skep on this computer will talk to the swarm, through the new context %s. "+
+			"To undo that: docker context use default", dockerContext.Name))
+	case dockerContext.Host != contextHost:
+		notes = append(notes, fmt.Sprintf("The docker context %s will lead to %s.", dockerContext.Name, contextHost))
+	}
+	for _, note := range notes {
+		out.Paragraph("", note)
+	}
+	if !plan.HasWork() && dockerContext.Host == contextHost {
+		fmt.Fprintln(out, "Nothing is missing.")
+		return nil
+	}
+	return command.Confirm(cmd, "No container is stopped.")
+}
+
+func applyInstall(cmd *cobra.Command, plan *install.Plan) error {
+	var mu sync.Mutex // guards the output
+	err := plan.Apply(cmd.Context(), func(line string) {
+		mu.Lock()
+		defer mu.Unlock()
+		fmt.Fprintln(cmd.OutOrStdout(), line)
+	})
+	switch {
+	case err == nil:
+		return nil
+	case cmd.Context().Err() != nil:
+		return errors.New("interrupted; repeat this command to do the rest")
+	}
+	return fmt.Errorf("%s\nMend the cause, and repeat this command to do the rest", strings.TrimSpace(err.Error()))
+}
+
+// saveContext makes only a new context the current one. After that, the choice is the user's.
+func saveContext(c *dockerhost.Context, host, description string) error {
+	isNew := c.Host == ""
+	c.Host = host
+	c.Description = description
+	if err := c.Save(); err != nil || !isNew {
+		return err
+	}
+	return c.Use()
+}
+
+// printFinalStatus connects as the user's next commands will, and so shows that the context works.
+func printFinalStatus(cmd *cobra.Command, contextName string) error {
+	endpoint, err := dockerhost.Find(dockerhost.Options{Context: contextName, Getenv: os.Getenv})
+	if err != nil {
+		return err
+	}
+	api, err := skepclient.Connect(endpoint)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	ctx, cancel := context.WithTimeout(cmd.Context(), finalStatusTimeout)
+	defer cancel()
+	status, err := api.Status(ctx)
+	if err != nil {
+		return fmt.Errorf("the swarm is ready, but skep status fails at %s: %w", endpoint, err)
+	}
+	out := screen.New(cmd.OutOrStdout())
+	fmt.Fprintln(out)
+	out.Paragraph("", fmt.Sprintf("The swarm is ready at %s.", endpoint))
+	warnOfOtherEndpoint(out, contextName)
+	fmt.Fprintln(out)
+	return statustext.Print(out, status, nil)
+}
+
+// warnOfOtherEndpoint says so if commands without flags do not use a context.
+func warnOfOtherEndpoint(out io.Writer, contextName string) {
+	current, err := dockerhost.Find(dockerhost.Options{Getenv: os.Getenv})
+	if err != nil || current.Context != contextName {
+		fmt.Fprintf(out, "That is not the current context, so add --context %s to your commands.\n", contextName)
+	}
+}

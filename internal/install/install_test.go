@@ -1,0 +1,170 @@
+package install
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/skep/skep/internal/docker/dockerhost"
+	"github.com/skep/skep/internal/install/packagedir"
+)
+
+// inVirtualTime runs a subtest on a site with some bare machines.
+func inVirtualTime(t *testing.T, name string, machines int, test func(*testing.T, *site)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { test(t, newSite(t, machines)) })
+	})
+}
+
+func wantError(t *testing.T, err error, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if err == nil || !strings.Contains(err.Error(), part) {
+			t.Errorf("got the error %v, want one with %q", err, part)
+		}
+	}
+}
+
+// wantComplete checks the roles of the swarm, and that a further run would do nothing.
+func wantComplete(t *testing.T, s *site, version packagedir.Version, names, roles string) {
+	t.Helper()
+	if got := s.roles(); got != roles {
+		t.Errorf("the swarm has %s, want %s", got, roles)
+	}
+	plan, err := s.plan(version, names)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range plan.Steps {
+		if actions := plan.Actions(step); len(actions) > 0 {
+			t.Errorf("a further run would do this on %s: %q", step.Name, actions)
+		}
+	}
+}
+
+func TestInstall_makesUpToThreeManagers(t *testing.T) {
+	for names, roles := range map[string]string{
+		"n1":             "n1=manager",
+		"n1 n2":          "n1=manager n2=manager",
+		"n1 n2 n3":       "n1=manager n2=manager n3=manager",
+		"n1 n2 n3 n4 n5": "n1=manager n2=manager n3=manager n4=worker n5=worker",
+		"n1 n2 n3 n4-":   "n1=manager n2=manager n3=worker n4=manager,drain",
+		"n1- n2 n3":      "n2=manager n1=manager,drain n3=manager",
+	} {
+		inVirtualTime(t, names, 5, func(t *testing.T, s *site) {
+			s.mustInstall(newVersion, names)
+			wantComplete(t, s, newVersion, names, roles)
+		})
+	}
+}
+
+func TestInstall_addsMachinesWithoutRestartingTheOthers(t *testing.T) {
+	inVirtualTime(t, "from one to four", 4, func(t *testing.T, s *site) {
+		s.mustInstall(newVersion, "n1")
+		s.mustInstall(newVersion, "n2 n1")
+		s.mustInstall(newVersion, "n1 n2 n3-")
+		s.mustInstall(newVersion, "n4 n1 n2 n3")
+		if got := s.changed("package") + ", " + s.changed("start"); got != "n4, n4" {
+			t.Errorf("the last run has installed and started skep on %s, want only n4", got)
+		}
+		wantComplete(t, s, newVersion, "n1 n2 n3 n4", "n1=manager n2=manager n3=manager,drain n4=worker")
+	})
+}
+
+func TestInstall_upgradesOneMachineAfterTheOtherAndTheLeaderLast(t *testing.T) {
+	for leader, order := range map[string]string{"n1": "n4 n2 n3 n1", "n2": "n4 n1 n3 n2", "n3": "n4 n1 n2 n3"} {
+		inVirtualTime(t, leader, 4, func(t *testing.T, s *site) {
+			s.mustInstall(oldVersion, "n1 n2 n3 n4")
+			s.leader = leader
+			s.mustInstall(newVersion, "n1 n2 n3 n4")
+			if got := s.changed("package"); got != order {
+				t.Errorf("the order was %s, want %s", got, order)
+			}
+		})
+	}
+}
+
+func TestInstall_stopsAtTheFirstMachineThatDoesNotComeBack(t *testing.T) {
+	for name, worksFor := range map[string]time.Duration{"at once": time.Nanosecond, "after its start": restartTime + 2*time.Second} {
+		inVirtualTime(t, name, 3, func(t *testing.T, s *site) {
+			s.mustInstall(oldVersion, "n1 n2 n3")
+			s.machine("n2").failsAfter = worksFor
+			err := s.install(newVersion, "n1 n2 n3")
+			wantError(t, err, "n2 has not come back healthy", "To return to skep 0.4.0", "skep on n1 and n3 was left as it is")
+			if got := s.changed("package"); got != "n2" {
+				t.Errorf("%s were upgraded, want only n2", got)
+			}
+		})
+	}
+}
+
+func TestInstall_restartsNothingWhileTheSwarmIsNotHealthy(t *testing.T) {
+	inVirtualTime(t, "a manager fails after the plan", 3, func(t *testing.T, s *site) {
+		s.mustInstall(oldVersion, "n1 n2 n3")
+		plan, err := s.plan(newVersion, "n1 n2 n3")
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.machine("n3").failsAt = time.Now()
+		wantError(t, plan.Apply(t.Context(), func(string) {}), "not restarted on any machine", "n3 does not answer")
+	})
+}
+
+// The run upgrades two machines, and adds two.
+func TestInstall_canBeRepeatedAfterAnInterruptionAtAnyChange(t *testing.T) {
+	const all = "n1 n2 n3 n4"
+	const changes = 15
+	for at := 1; at <= changes+1; at++ {
+		inVirtualTime(t, fmt.Sprint(at), 4, func(t *testing.T, s *site) {
+			s.mustInstall(oldVersion, "n1 n2")
+			s.interruptAt = at
+			err := s.install(newVersion, all)
+			if errors.Is(err, errInterrupted) != (at <= changes) {
+				t.Fatalf("the run ends with %v after %q", err, s.changes)
+			}
+			s.interruptAt = 0
+			time.Sleep(restartTime)
+			s.mustInstall(newVersion, all)
+			wantComplete(t, s, newVersion, all, "n1=manager n2=manager n3=manager n4=worker")
+		})
+	}
+}
+
+func TestPlan_saysWhatOneAndTwoMachinesDoNotGive(t *testing.T) {
+	for names, want := range map[string]string{"n1": "only a snapshot", "n1 n2": "nothing fails over by itself"} {
+		plan, err := newSite(t, 2).plan(newVersion, names)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !slices.ContainsFunc(plan.Notes(), func(note string) bool { return strings.Contains(note, want) }) {
+			t.Errorf("the notes for %s are %q, want one with %q", names, plan.Notes(), want)
+		}
+	}
+}
+
+func TestContextHost_leadsToAManagerOfThisSwarm(t *testing.T) {
+	inVirtualTime(t, "four machines", 4, func(t *testing.T, s *site) {
+		s.mustInstall(newVersion, "n1 n2 n3 n4")
+		plan, err := s.plan(newVersion, "n1 n2 n3 n4")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for c, want := range map[dockerhost.Context]string{
+			{}:                      "ssh://root@n1",
+			{Host: "ssh://root@n2"}: "ssh://root@n2",
+			{Host: "ssh://root@n4"}: "ssh://root@n1",
+			{Host: "ssh://root@removed", Description: plan.ContextDescription()}: "ssh://root@n1",
+		} {
+			got, err := plan.ContextHost(&c)
+			if got != want || err != nil {
+				t.Errorf("a context at %q gets %q and the error %v, want %q", c.Host, got, err, want)
+			}
+		}
+		_, err = plan.ContextHost(&dockerhost.Context{Name: "skep", Host: "ssh://root@other", Description: "skep swarm other"})
+		wantError(t, err, "is not among these machines", "--context")
+	})
+}
