@@ -1,10 +1,10 @@
-# The steps that test-tutorial.sh runs on the tutorial's site for other pages: address.md, routers.md, backups.md and
-# monitoring.md.
+# The steps that test-tutorial.sh runs on the tutorial's site for other pages: install.md, machines.md, address.md,
+# routers.md, disasters.md and monitoring.md.
 # shellcheck shell=sh disable=SC2154 # the variables of test.sh, test-internet.sh and test-tutorial.sh
 
 # set_up_addresses gives the site both addresses. Its name leads to that of keepalived.
 set_up_addresses() {
-	run_blocks operating/address.md on_a_lan
+	run_blocks operating/address.md on_a_lan >/dev/null
 	run_blocks operating/address.md in_a_cloud
 	ip -n "$name" address add "$balancer_address/32" dev lan
 	serve balancer haproxy -db -f "$home/haproxy.cfg"
@@ -83,6 +83,38 @@ has_recovered() {
 	prints "n1=Ready n2=Ready n3=Ready" managers && on 1 skep doctor && standby
 }
 
+# containers prints the running containers of the machines' engines, each with the time of its start.
+containers() {
+	for n; do
+		run "$n" 'export DOCKER_HOST=unix:///run/docker-engine.sock
+			docker ps --quiet | sort | xargs -r docker inspect --format "{{.Name}}={{.State.StartedAt}}"'
+	done | paste -s -d ' '
+}
+roles() { swarm_docker node ls --format '{{.Hostname}}={{.Status}}/{{.ManagerStatus}}' | sed 's/Leader\|Reachable/manager/'; }
+
+add_machine() {
+	echo 1 >"$work/manager"
+	start_bare 4
+	before=$(containers 1 2 3)
+	is_refused 'is not among these machines' root@n4.example.com
+	is_refused 'also has the machine n3' root@n1.example.com root@n2.example.com root@n4.example.com
+	run $laptop 'skep install root@n1.example.com root@n2.example.com root@n3.example.com root@n4.example.com'
+	prints "n1=Ready/manager n2=Ready/manager n3=Ready/manager n4=Ready/" roles
+	prints "$before" containers 1 2 3
+	await visit --resolve shop.example.com:443:192.0.2.4
+}
+
+remove_machine() {
+	run $laptop 'skep drain n4'
+	run 4 'docker swarm leave'
+	await run $laptop 'docker node rm n4'
+	run $laptop 'skep install root@n1.example.com root@n2.example.com root@n3.example.com'
+	! on 4 timeout 3 bash -c '</dev/tcp/192.0.2.1/2377' || fail "n4 still reaches n1"
+	run 4 'apt-get purge -y -qq skep >/dev/null; test -z "$(nft list tables | grep skep; find /etc/systemd -name "skep-firewall*")"'
+	halt 4 KILL
+	await has_recovered
+}
+
 cut_machines() {
 	lost=$(($(machine_of shop_db) % 3 + 1))
 	disturb $lost 30 cut_off $lost
@@ -105,9 +137,7 @@ shut_machines_down() {
 }
 
 use_laptop() {
-	run $laptop 'docker context create production --docker host=ssh://root@n1.example.com
-		docker context use production
-		skep doctor'
+	run $laptop 'skep doctor; docker node ls'
 	update Hello Welcome
 
 	run $laptop 'skep ui >background.log 2>&1 & echo $! >background.pid'
@@ -202,7 +232,7 @@ use_prometheus() {
 		await prints "$rules" count $n 9090/api/v1/rules '"health":"ok"'
 		await prints 0 count $n 9090/api/v1/alerts '"alertname"'
 	done
-	is_closed 9323
+	! on 1 curl --silent http://127.0.0.1:9323/metrics || fail "the metrics are served on other addresses too"
 	[ ! -s "$internet/pages" ] || fail "a healthy swarm has alerts: $(cat "$internet/pages")"
 	halt 3 KILL
 	began=$(date +%s)

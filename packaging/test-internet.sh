@@ -1,6 +1,7 @@
 # A stand-in for the internet, in the network namespace of test.sh, which has no route to the real one:
 #
 #   names           dnsmasq
+#   Debian's mirror BusyBox's httpd, with the packages that test.sh has downloaded
 #   Docker Hub      docker-registry, with images that are assembled from this host's programs
 #   Let's Encrypt   Pebble, which validates its challenges
 #   a mail server   aiosmtpd, with STARTTLS and a password; it appends messages to $internet/mail
@@ -38,7 +39,7 @@ find_traefik() {
 start_internet() {
 	[ ! -d "$internet" ] || return 0
 	echo "== the internet"
-	need busybox-static caddy curl dnsmasq-base docker-registry haproxy openssl pebble postgresql prometheus \
+	need apt-utils busybox-static caddy curl dnsmasq-base docker-registry haproxy openssl pebble postgresql prometheus \
 		prometheus-alertmanager python3-aiosmtpd
 	find_traefik
 	mkdir -p "$internet/pager/cgi-bin"
@@ -53,6 +54,9 @@ start_internet() {
 	serve pebble PEBBLE_VA_NOSLEEP=1 PEBBLE_WFE_NONCEREJECT=0 \
 		pebble -config "$internet/pebble.json" -dnsserver 127.0.0.1:53
 	serve pager busybox httpd -f -p 127.0.0.1:8080 -h "$internet/pager"
+	cp -rs "$disk-mirror/var/cache/apt/archives" "$internet/mirror"
+	(cd "$internet/mirror" && apt-ftparchive packages . >Packages)
+	serve mirror busybox httpd -f -p $internet_address:8081 -h "$internet/mirror"
 	serve mail /usr/bin/python3 "$here/test-mail.py" $internet_address "$internet"
 	serve proxy "$traefik" --entryPoints.https.address=$internet_address:443 --providers.file.filename="$internet/proxy.yml" \
 		--serversTransport.rootCAs="$internet/ca.pem" --entryPoints.https.http.tls=true
@@ -81,9 +85,9 @@ publish() {
 # configure_servers writes certificates and configuration into the current directory.
 configure_servers() {
 	names="registry-1.docker.io acme-v02.api.letsencrypt.org acme-staging-v02.api.letsencrypt.org"
-	names="$names mail.example.com pager.example.com"
+	names="$names mail.example.com pager.example.com deb.example.com"
 	echo "$internet_address $names" >hosts
-	for n in 1 2 3; do echo "192.0.2.$n n$n.example.com"; done >>hosts
+	for n in 1 2 3 4; do echo "192.0.2.$n n$n.example.com"; done >>hosts
 	printf '%s\n' "$floating_address shop.example.com" "$laptop_address vault.example.com" >>hosts
 	set -- -x509 -days 2 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256
 	openssl req "$@" -subj /CN=internet -keyout ca.key -out ca.pem 2>openssl.log

@@ -1,6 +1,6 @@
-# Runs the blocks of docs/start/tutorial.md on the machines 1 to 3 and a laptop, which is the SFTP server too. After each
-# section, it calls the function check_HEADING. Then the steps of test-guides.sh go on with the same site. The machines' disk
-# has the packages of Debian already, and test-internet.sh has the other servers.
+# Runs the blocks of docs/start/tutorial.md on a laptop, which is the SFTP server too. The machines 1 to 3 have only SSH and
+# systemd. After each section, it calls the function check_HEADING. Then the steps of test-guides.sh go on with the same site.
+# test-internet.sh has the other servers.
 #
 # With $SKEP_KEEP set, a failure keeps the machines. Change the pages or these files, and write the name of a function, with
 # its arguments, into the pipe that the test names. If that succeeds, the next step follows.
@@ -39,9 +39,9 @@ replicas() { swarm_docker stack services --format '{{.Name}}={{.Replicas}}' "$1"
 machine_of() { swarm_docker service ps --filter desired-state=running --format '{{.Node}}' "$1" | tr -d n; }
 rows() { swarm_docker exec "$1_db.1" psql -U postgres -Atc 'SELECT count(*) FROM visits'; }
 
-start_machines() {
-	echo "== three machines and a laptop"
-	for n in 1 2 3; do create $n n$n; done
+# start_laptop boots a machine with skep, the docker command and the packages, but without an engine. It is outside of the
+# machines' network.
+start_laptop() {
 	create $laptop laptop
 	echo 1 >"$work/manager"
 	mkdir -p "$home/.ssh" "$home/bin/packages" "$home/examples"
@@ -49,18 +49,10 @@ start_machines() {
 	cp "$work"/packages/skep_*.deb "$home/bin/packages"
 	tar -xzf "$packages"/skep_*_linux_"$arch.tar.gz" -C "$work/$laptop/root/usr/bin" skep
 	chroot "$work/$laptop/root" ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
-	echo "*.example.com $(cat "$disk/etc/ssh/ssh_host_ed25519_key.pub")" >"$home/.ssh/known_hosts"
+	echo "*.example.com $(cat "$disk-bare/etc/ssh/ssh_host_ed25519_key.pub")" >"$home/.ssh/known_hosts"
 	cp "$internet/acme-root.pem" "$work/$laptop/root/etc/ssl/certs/ca-certificates.crt"
-	for n in 1 2 3; do
-		install -D -m 600 "$home/.ssh/id_ed25519.pub" "$work/$n/root/root/.ssh/authorized_keys"
-		cat "$internet/ca.pem" >>"$work/$n/root/etc/ssl/certs/ca-certificates.crt"
-	done
-	for n in 1 2 3 $laptop; do
-		echo "nameserver $internet_address" >"$work/$n/root/etc/resolv.conf"
-		: >"$work/$n/root/etc/apt/sources.list"
-		boot $n
-	done
-	# The laptop has no engine, and is outside of the network that the firewall trusts.
+	echo "nameserver $internet_address" >"$work/$laptop/root/etc/resolv.conf"
+	boot $laptop
 	run $laptop "systemctl stop docker.socket docker containerd
 		ip address flush dev eth0
 		ip address add $laptop_address/24 dev eth0
@@ -68,6 +60,27 @@ start_machines() {
 	run $laptop "ssh-keygen -q -t ed25519 -N '' -f vault.key
 		useradd --create-home shop
 		install -D -o shop -m 600 vault.key.pub ~shop/.ssh/authorized_keys"
+}
+
+# start_bare boots a machine that has only SSH and systemd. The laptop can log in as root, and as admin, who may use sudo:
+# start_bare NUMBER [private]
+start_bare() {
+	create "$1" "n$1" "$disk-bare"
+	[ -z "${2:-}" ] || touch "$work/$1/private"
+	root=$work/$1/root
+	cat "$internet/ca.pem" >>"$root/etc/ssl/certs/ca-certificates.crt"
+	echo "nameserver $internet_address" >"$root/etc/resolv.conf"
+	echo "127.0.0.1 localhost n$1" >"$root/etc/hosts"
+	echo "deb [trusted=yes] http://deb.example.com:8081/ ./" >"$root/etc/apt/sources.list"
+	echo "admin ALL=(ALL) NOPASSWD: ALL" >"$root/etc/sudoers.d/admin"
+	install -D -m 600 "$home/.ssh/id_ed25519.pub" "$root/root/.ssh/authorized_keys"
+	boot "$1"
+	run "$1" 'useradd --create-home admin; install -D -o admin -m 600 .ssh/authorized_keys ~admin/.ssh/authorized_keys'
+}
+
+start_machines() {
+	start_laptop
+	for n in 1 2 3; do start_bare $n; done
 }
 
 # split_page writes each block of a page, except those with output, to $work/blocks/SECTION.LINE, and prints the sections.
@@ -87,16 +100,9 @@ run_blocks() {
 		[ -e "$block" ] || continue
 		first=$(head -n 1 "$block") script=$(cat "$block")
 		case $first in
-		"# on the laptop") run $laptop "$script" ;;
+		"# on the laptop") run $laptop "export RESTIC_PASSWORD=secret; $script" ;; # the variable answers a question
 		"# on each machine") for n in 1 2 3; do run $n "$script"; done ;;
-		"# on n1") # the variable answers the question for a password
-			run 1 "export RESTIC_PASSWORD=secret; $script" >"$work/printed" || fail "$(cat "$work/printed")"
-			cat "$work/printed"
-			;;
-		"# on n2 and n3") # the reader pastes the token that n1 has printed last
-			token=$(grep -o 'SWMTKN-[^ ]*' "$work/printed" | tail -n 1)
-			for n in 2 3; do run $n "$(echo "$script" | sed "s/SWMTKN-1-…/$token/")"; done
-			;;
+		"# on n1") run 1 "$script" ;;
 		"# "*.*) cp "$block" "$home/${first#\# }" ;;
 		x-skep:) ;; # test/docs compares these lines with examples/shop
 		*) fail "the block in line ${block##*.} of $1 does not say where it belongs" ;;
@@ -110,11 +116,13 @@ section() {
 }
 
 run_tutorial() {
-	mkfifo "$work/again"
+	step start_machines
 	for heading in $(split_page start/tutorial.md); do
 		[ "$heading" = what_can_go_wrong ] || step section "$heading"
 	done
-	for guide in cut_machines shut_machines_down use_laptop use_traefik restore_swarm use_prometheus; do step $guide; done
+	for guide in add_machine remove_machine cut_machines shut_machines_down use_laptop use_traefik restore_swarm use_prometheus; do
+		step $guide
+	done
 }
 
 # step calls a function, as the files now define it.
@@ -127,6 +135,7 @@ step() {
 		(
 			. "$here/test-tutorial.sh"
 			. "$here/test-guides.sh"
+			. "$here/test-install.sh"
 			trap 'rm -f "$work/visiting"' EXIT
 			$next
 		) &
@@ -135,21 +144,24 @@ step() {
 		job=""
 		[ $status != 0 ] || break
 		[ -n "${SKEP_KEEP:-}" ] || fail "$next: $(swarm_docker stack ps --no-trunc shop 2>&1)"
+		[ -p "$work/again" ] || mkfifo "$work/again"
 		echo "The machines are kept. To go on: echo $next >$work/again"
 		read -r next <"$work/again"
 	done
 }
 
-check_the_site() {
-	publish caddy
-	set_up_addresses
-}
+check_the_site() { publish caddy; }
 
 check_install() {
+	prints "n1=Ready n2=Ready n3=Ready" managers
 	for n in 1 2 3; do
 		on $n skep socket status
-		on $n ufw status | grep -x 'Status: active'
+		prints true on $n docker -H unix:///run/docker-engine.sock info --format '{{.LiveRestoreEnabled}}'
+		has_no_token $n
 	done
+	is_closed 2377
+	run $laptop 'skep install root@n1.example.com root@n2.example.com root@n3.example.com' | grep 'Nothing is missing'
+	set_up_addresses
 	# The package has the pages that its units name.
 	run 1 "grep -ho '/usr/share/doc/skep/.*' /usr/lib/systemd/system/skep* | xargs ls"
 	# It also has the files that its pages link to.
@@ -169,10 +181,9 @@ is_closed() {
 }
 
 managers() { swarm_docker node ls --filter label=skep --filter role=manager --format '{{.Hostname}}={{.Status}}'; }
-check_make_the_swarm() {
-	await prints "n1=Ready n2=Ready n3=Ready" managers
-	is_closed 2377
-}
+
+# has_no_token fails if a log of a machine has a join token. The journal has each command of sudo.
+has_no_token() { ! run "$1" 'journalctl --no-pager; cat /var/log/skep-install.log' | grep SWMTKN || fail "n$1 has logged a token"; }
 
 check_deploy() {
 	prints "shop_caddy=1/1 shop_db=1/1 shop_web=3/3" replicas shop
@@ -187,6 +198,7 @@ check_deploy() {
 check_snapshots_and_messages() {
 	on 1 skep snapshot ls shop | grep shop
 	grep '^Subject:' "$internet/mail"
+	run $laptop 'skep status' | grep '^shop .* back in .*, tested '
 }
 
 # certificate prints the number of orders that the ACME server has had, and the checksum of the certificate in use.
@@ -214,11 +226,15 @@ check_pull_a_plug() {
 		await grep "switched to its standby.*node n$lost was lost" "$internet/mail"
 		cat "$internet/mail"
 		await has_new_standby
+		await status_says "$(cat "$work/manager")" '^shop .*5/5'
 		boot "$lost"
 		remove_older_copies
 	done
 	prints "$first_certificate" certificate
 }
+
+# status_says reports whether a manager's status has a line, as the laptop sees it: status_says NUMBER PATTERN
+status_says() { run $laptop "skep status -H ssh://root@n$1.example.com shop" | tee /dev/stderr | grep -q "$2"; }
 
 standby() { on "$(cat "$work/manager")" skep volume ls | grep '^shop_data .*standby.*failover auto'; }
 has_new_standby() { standby | grep -v " n${lost:-0} "; }
@@ -235,11 +251,5 @@ move_home() {
 # the home has stopped its old tasks.
 remove_older_copies() {
 	await run 1 'command=$(skep doctor 2>&1 | grep -o "docker volume rm [a-z0-9/_ ]*"); $command'
-	await on 1 skep doctor
-}
-
-check_rehearse_a_restore() {
-	prints "" swarm_docker volume ls --quiet --filter name=trial
-	visit
 	await on 1 skep doctor
 }

@@ -1,14 +1,15 @@
 #!/bin/sh
 # Tests packages and the container image on machines with systemd and Docker Engine, and without
-# Go: packaging/test.sh DIRECTORY [swarm] [takeover] [machine] [reboots] [failover] [tutorial]
+# Go: packaging/test.sh DIRECTORY [swarm] [takeover] [machine] [reboots] [failover] [tutorial] [growing] [upgrade]
 #
 # The machines are Debian in containers of systemd-nspawn, with a network only between them.
 # $SKEP_SUITE is their release of Debian (default bookworm). Their disk is made once, in $SKEP_MACHINE
-# (default /var/cache/skep/machine-SUITE); delete it to make it anew. For the part tutorial, see test-tutorial.sh.
+# (default /var/cache/skep/machine-SUITE). Beside it are a bare disk, with only SSH and systemd, and the packages that bare machines
+# can install. Delete all three to make them anew. For the last three parts, see test-tutorial.sh and test-install.sh.
 set -eu
 packages=$(realpath "$1")
 shift
-parts=${*:-swarm takeover machine reboots failover tutorial}
+parts=${*:-swarm takeover machine reboots failover tutorial growing upgrade}
 suite=${SKEP_SUITE:-bookworm}
 disk=${SKEP_MACHINE:-/var/cache/skep/machine-$suite}
 here=$(realpath "$(dirname "$0")")
@@ -22,23 +23,30 @@ need() {
 }
 need debootstrap systemd-container
 
-include=systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,man-db,rpm,ufw,openssh-server,curl,ca-certificates,restic,keepalived
-[ "$suite" = bookworm ] || include=$include,docker-cli
-if [ -d "$disk" ] && [ "$(cat "$disk.include" 2>/dev/null)" != $include ]; then
-	echo "$disk was made with other packages; delete it" >&2
-	exit 1
-fi
-if [ ! -d "$disk" ]; then
-	echo "making a machine in $disk"
-	rm -rf "$disk.new"
-	mkdir -p "$disk.new"
-	debootstrap --variant=minbase --include=$include \
-		"$suite" "$disk.new" "$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | head -n 1)" >"$disk.log"
-	: >"$disk.new/etc/machine-id"
-	: >"$disk.new/etc/resolv.conf" # of this machine, whose servers cannot be reached
-	echo $include >"$disk.include"
-	mv "$disk.new" "$disk"
-fi
+# bootstrap runs debootstrap unless its directory exists: bootstrap DIRECTORY PACKAGES [OPTION]
+bootstrap() {
+	if [ -d "$1" ]; then
+		[ "$(cat "$1.include" 2>/dev/null)" = "$2" ] && return
+		echo "$1 was made with other packages; delete it" >&2
+		exit 1
+	fi
+	echo "making $1"
+	rm -rf "$1.new"
+	mkdir -p "$1.new/etc"
+	debootstrap --variant=minbase --include="$2" ${3:+"$3"} \
+		"$suite" "$1.new" "$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Label: Debian' | head -n 1)" >"$1.log"
+	: >"$1.new/etc/machine-id"
+	: >"$1.new/etc/resolv.conf" # of this machine, whose servers cannot be reached
+	echo "$2" >"$1.include"
+	mv "$1.new" "$1"
+}
+
+cli=,docker-cli
+[ "$suite" != bookworm ] || cli=""
+bare=systemd-sysv,dbus,iproute2,openssh-server,sudo,ca-certificates
+bootstrap "$disk" systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,man-db,rpm,ufw,openssh-server,curl,ca-certificates,restic,keepalived$cli
+bootstrap "$disk-bare" $bare
+bootstrap "$disk-mirror" $bare,docker.io,restic,nftables,ufw,firewalld,libpam-systemd,keepalived,curl$cli --download-only
 
 work=$(mktemp -d /var/tmp/skep-packages.XXXXXX)
 name=$(basename "$work" | tr . -)
@@ -56,15 +64,16 @@ on() {
 	nsenter -t "$init" -a env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root DEBIAN_FRONTEND=noninteractive "$@"
 }
 
-# create makes the disk of a machine, in $work/NUMBER/root: create NUMBER HOSTNAME
+# create makes the disk of a machine, in $work/NUMBER/root: create NUMBER HOSTNAME [DISK]
 create() {
 	dir=$work/$1
 	mkdir "$dir" "$dir/changes" "$dir/overlay" "$dir/root" "$dir/docker" "$dir/containerd"
-	mount -t overlay skep-packages -o "lowerdir=$disk,upperdir=$dir/changes,workdir=$dir/overlay" "$dir/root"
+	mount -t overlay skep-packages -o "lowerdir=${3:-$disk},upperdir=$dir/changes,workdir=$dir/overlay" "$dir/root"
 	echo "$2" >"$dir/root/etc/hostname"
 }
 
-# boot starts a machine, with the address 192.0.2.NUMBER. It creates one that has no disk yet.
+# boot starts a machine, with the address 192.0.2.NUMBER. It creates one that has no disk yet. A machine with the file
+# $work/NUMBER/private also gets the address 10.9.0.NUMBER, in a second network.
 boot() {
 	dir=$work/$1 machine=$name-$1
 	[ -d "$dir" ] || create "$1" "m$1"
@@ -74,6 +83,12 @@ boot() {
 	ip -n "$machine" address add "192.0.2.$1/24" dev eth0
 	ip -n "$machine" link set eth0 up
 	ip -n "$machine" route add default via 192.0.2.254
+	if [ -e "$dir/private" ]; then
+		ip -n "$machine" link add eth1 type veth peer name "p$1" netns "$name"
+		ip -n "$name" link set "p$1" master private up
+		ip -n "$machine" address add "10.9.0.$1/24" dev eth1
+		ip -n "$machine" link set eth1 up
+	fi
 	(
 		for cgroup in $cgroups; do
 			mkdir "$cgroup/$machine"
@@ -88,8 +103,9 @@ boot() {
 			--bind="$dir/docker:/var/lib/docker" --bind="$dir/containerd:/var/lib/containerd"
 	) </dev/null >"$dir/console" 2>&1 &
 	echo $! >"$dir/pid"
-	tries=0
-	until on "$1" systemctl is-active docker >/dev/null 2>&1; do
+	tries=0 unit=docker
+	[ -e "$dir/root/usr/sbin/dockerd" ] || unit=ssh
+	until on "$1" systemctl is-active $unit >/dev/null 2>&1; do
 		tries=$((tries + 1))
 		[ $tries -lt 180 ] || { cat "$dir/console"; echo "machine $1 does not start" >&2; exit 1; }
 		sleep 1
@@ -109,6 +125,7 @@ halt() {
 	done
 	if [ -e "/run/netns/$name-$1" ]; then
 		ip -n "$name" link delete "m$1"
+		[ ! -e "$work/$1/private" ] || ip -n "$name" link delete "p$1"
 		ip netns delete "$name-$1"
 	fi
 }
@@ -136,17 +153,19 @@ trap 'exit 1' INT TERM
 ip netns add "$name"
 # Without an address of its own, a bridge takes that of one of its ports, which come and go with the machines.
 ip -n "$name" link add lan address 02:00:00:00:00:01 up type bridge
+ip -n "$name" link add private up type bridge
 
 mkdir "$work/packages"
 cp "$packages"/skep_*_"$arch.deb" "$packages/skep-image-$arch.tar" "$packages"/skep-*."$(uname -m).rpm" "$here"/test-*.sh "$work/packages"
 # The next release and an earlier one, as far as dpkg knows.
-if [ "$parts" != tutorial ]; then
+case $parts in *swarm* | *takeover* | *machine*)
 	dpkg-deb -R "$packages"/skep_*_"$arch.deb" "$work/next"
 	sed -i 's/^Version: .*/&.next/' "$work/next/DEBIAN/control"
 	dpkg-deb -Zgzip -z1 -b "$work/next" "$work/packages/next.deb" >/dev/null
 	sed -i 's/^Version: .*/Version: 0.1.0/' "$work/next/DEBIAN/control"
 	dpkg-deb -Zgzip -z1 -b "$work/next" "$work/packages/earlier.deb" >/dev/null
-fi
+	;;
+esac
 
 # part runs a function of test-swarm.sh in a machine.
 part() { on "$1" sh /packages/test-swarm.sh "$2"; }
@@ -212,8 +231,23 @@ tutorial() {
 	. "$here/test-internet.sh"
 	. "$here/test-tutorial.sh"
 	start_internet
-	start_machines
 	run_tutorial
+}
+
+growing() {
+	. "$here/test-internet.sh"
+	. "$here/test-tutorial.sh"
+	. "$here/test-install.sh"
+	start_internet
+	run_growing
+}
+
+upgrade() {
+	. "$here/test-internet.sh"
+	. "$here/test-tutorial.sh"
+	. "$here/test-install.sh"
+	start_internet
+	run_upgrade
 }
 
 for test in $parts; do

@@ -20,12 +20,15 @@ func setUpBlocks(t *testing.T) []block {
 }
 
 // Each command of a pipe, a chain or a substitution counts.
-func TestTutorial_takesTwelveCommandsAndFewLines(t *testing.T) {
+func TestTutorial_takesSixCommandsOnTheLaptopAndFewLines(t *testing.T) {
 	commands := 0
 	lines := 0
 	for _, b := range setUpBlocks(t) {
 		for _, s := range statements(t, "the tutorial", b.script()) {
 			commands += len(s.commands)
+		}
+		if b.language == "sh" && !strings.HasPrefix(b.text, "# on the laptop\n") {
+			t.Errorf("the block in line %d does not run on the laptop", b.line)
 		}
 		for line := range strings.Lines(b.text) {
 			isConfiguration := b.language != "sh" && b.language != "text"
@@ -34,8 +37,8 @@ func TestTutorial_takesTwelveCommandsAndFewLines(t *testing.T) {
 			}
 		}
 	}
-	if commands != 12 || lines > 15 {
-		t.Errorf("the tutorial has %d commands and %d lines of configuration, want 12 and at most 15", commands, lines)
+	if commands != 6 || lines > 15 {
+		t.Errorf("the tutorial has %d commands and %d lines of configuration, want 6 and at most 15", commands, lines)
 	}
 }
 
