@@ -90,7 +90,7 @@ check_one_machine() {
 	await serves_data 1 1
 	run 1 'grep -q "docker:.*admin" /etc/group'
 	run $laptop "export RESTIC_PASSWORD=secret; skep snapshot setup --ssh-key vault.key sftp:shop@vault.example.com:skep"
-	status_says 1 '^shop .* n1 .*STAYS DOWN: no majority'
+	status_says 1 '^shop .* n1 .*STAYS DOWN: no standby'
 	is_refused 'in another swarm' admin@n1.example.com admin@n3.example.com
 	run 3 'docker swarm leave --force'
 }
@@ -98,7 +98,7 @@ check_one_machine() {
 check_two_machines() {
 	prints "n1=Ready/manager n2=Ready/manager" roles
 	prints "10.9.0.1 10.9.0.2" swarm_docker node inspect --format '{{.Status.Addr}}' n1 n2
-	status_says 1 '^shop .* n1 .*STAYS DOWN: no majority'
+	status_says 1 '^shop .* n1 .*STAYS DOWN: no failover'
 	await serves_data 2 1
 	for n in 1 2; do
 		has_no_token $n
@@ -131,6 +131,9 @@ check_when_one_of_two_machines_dies() {
 	run $laptop 'skep install admin@n1.example.com admin@n2.example.com'
 	prints "n1=Ready/manager n2=Ready/manager" roles
 	await serves_data 1 2
+	await run 1 'skep doctor 2>&1 | grep "delete or move /srv/shop/uploads on n1"'
+	run 1 'rm -r /srv/shop/uploads'
+	remove_older_copies
 }
 
 check_three_machines() {

@@ -234,7 +234,11 @@ check_pull_a_plug() {
 }
 
 # status_says reports whether a manager's status has a line, as the laptop sees it: status_says NUMBER PATTERN
-status_says() { run $laptop "skep status -H ssh://root@n$1.example.com shop" | tee /dev/stderr | grep -q "$2"; }
+status_says() {
+	printed=$(run $laptop "skep status -H ssh://root@n$1.example.com shop") || true # it fails while the swarm has a fault
+	echo "$printed"
+	echo "$printed" | grep -q "$2"
+}
 
 standby() { on "$(cat "$work/manager")" skep volume ls | grep '^shop_data .*standby.*failover auto'; }
 has_new_standby() { standby | grep -v " n${lost:-0} "; }

@@ -154,7 +154,7 @@ func (f *forecaster) without(n *swarmv1.Node) (all []*verdict) {
 	if !datagroup.KeepsMajority(view, n.GetId(), f.unreachable) {
 		loss.noMajority = &forecast.Obstacle{
 			Cause: forecast.NoMajority, Reason: "the managers that are left have no majority",
-			Remedy: "keep three managers up: mend those that are down or unreachable, or add some with docker node promote",
+			Remedy: "keep three managers up: mend those that are down or unreachable, or add some with skep install or docker node promote",
 		}
 		all = loss.unrenewed()
 	}
@@ -199,7 +199,7 @@ func (l nodeLoss) ofLastReplica(t *swarmv1.Task) *verdict {
 	policy := s.GetSpec().GetTask().GetRestart()
 	switch {
 	case l.outranks(v.Obstacle):
-		return v
+		return stopped(s, l.withNeedOfMajority(v.Obstacle))
 	case l.noMajority != nil:
 		return stopped(s, l.noMajority)
 	case policy != nil && policy.GetCondition() == swarmv1.RestartPolicy_NONE:
@@ -226,6 +226,17 @@ func (l nodeLoss) ofLastReplica(t *swarmv1.Task) *verdict {
 // outranks reports whether the data of a service has an obstacle that the answer names, even if the managers also lose their majority.
 func (l nodeLoss) outranks(ofData *forecast.Obstacle) bool {
 	return ofData != nil && (l.noMajority == nil || ofData.Cause == forecast.NoFailover)
+}
+
+// withNeedOfMajority completes the remedy of an obstacle that outranks the lack of a majority. On one or two machines, the first
+// part of that remedy alone would not bring the stack back.
+func (l nodeLoss) withNeedOfMajority(o *forecast.Obstacle) *forecast.Obstacle {
+	if l.noMajority == nil {
+		return o
+	}
+	completed := *o
+	completed.Remedy += ", which needs three managers that are up"
+	return &completed
 }
 
 // ofData returns the part of a verdict that is due to the data of a service.
@@ -311,7 +322,7 @@ func (l nodeLoss) ofJob(job *swarmv1.Service) *verdict {
 	}
 	v := l.ofData(job, site)
 	if l.outranks(v.Obstacle) {
-		return v
+		return stopped(job, l.withNeedOfMajority(v.Obstacle))
 	}
 	if isHome && l.noMajority != nil {
 		return stopped(job, l.noMajority)

@@ -106,6 +106,23 @@ func TestForecast_namesWhatKeepsAStackDown(t *testing.T) {
 	}
 }
 
+func TestForecast_advisesThreeManagersIfAFailoverAloneWouldNotDo(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.setRole(swarmv1.NodeRole_MANAGER, "n1", "n2", "n3")
+		s.shop()
+		s.member("db", mounting("data"), withStandby())
+		s.pass(settleTime)
+		advisesManagers := func() bool { return strings.Contains(s.forecast("shop").Without("n1").Obstacle.Remedy, "three managers") }
+		if advisesManagers() {
+			s.Error("a swarm with three managers gets the advice")
+		}
+		s.setRole(swarmv1.NodeRole_WORKER, "n3")
+		if !advisesManagers() {
+			s.Error("a swarm with two managers does not get the advice")
+		}
+	})
+}
+
 func TestImage_thatIsInNoRegistryGetsToASecondNode(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.shop()
