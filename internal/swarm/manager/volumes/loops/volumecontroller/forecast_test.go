@@ -112,7 +112,9 @@ func TestForecast_advisesThreeManagersIfAFailoverAloneWouldNotDo(t *testing.T) {
 		s.shop()
 		s.member("db", mounting("data"), withStandby())
 		s.pass(settleTime)
-		advisesManagers := func() bool { return strings.Contains(s.forecast("shop").Without("n1").Obstacle.Remedy, "three managers") }
+		advisesManagers := func() bool {
+			return strings.Contains(s.forecast("shop").Without("n1").Obstacle.Remedy, "three managers")
+		}
 		if advisesManagers() {
 			s.Error("a swarm with three managers gets the advice")
 		}
