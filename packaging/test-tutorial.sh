@@ -241,7 +241,8 @@ status_says() {
 }
 
 standby() { on "$(cat "$work/manager")" skep volume ls | grep '^shop_data .*standby.*failover auto'; }
-has_new_standby() { standby | grep -v " n${lost:-0} "; }
+# has_new_standby does not ask for a failover: while a manager is down, a second loss would cost the majority.
+has_new_standby() { on "$(cat "$work/manager")" skep volume ls | grep '^shop_data .*standby (' | grep -v " n${lost:-0} "; }
 standby_is_newer_than() {
 	age=$(standby | sed -n 's/.*standby (\([0-9]*\)s old.*/\1/p')
 	[ -n "$age" ] && [ $(($(date +%s) - age - 2)) -gt "$1" ]

@@ -23,6 +23,11 @@ func AskPassword(cmd *cobra.Command, prompt string) (string, error) {
 	terminal := term.NewTerminal(struct {
 		io.Reader
 		io.Writer
-	}{in, cmd.ErrOrStderr()}, "")
+	}{byteReader{in}, cmd.ErrOrStderr()}, "")
 	return terminal.ReadPassword(prompt)
 }
+
+// byteReader reads one byte at a time, so that the input after the password is left for the next question.
+type byteReader struct{ in io.Reader }
+
+func (r byteReader) Read(p []byte) (int, error) { return r.in.Read(p[:min(len(p), 1)]) }
