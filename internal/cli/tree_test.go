@@ -189,7 +189,7 @@ func TestCompletion_offersNames(t *testing.T) {
 
 func TestCompletion_offersFilesOnlyForPaths(t *testing.T) {
 	useManager(t, nil)
-	pathFlag := regexp.MustCompile(`(file|dir|directory|config|socket|cert|tlskey|ssh-key|put|^load|data|audit-log|from-docker)$`)
+	pathFlag := regexp.MustCompile(`(file|dir|directory|config|socket|cert|tlskey|ssh-key|put|^load|data|audit-log|from-docker|packages)$`)
 	eachCommand(t, cli.Command(), func(t *testing.T, cmd *cobra.Command, line string) {
 		check := func(line string, isPath bool) {
 			if got := completions(t, line); strings.HasSuffix(got, ":4") == isPath {

@@ -37,7 +37,7 @@ type installFlags struct {
 func newInstallCommand() *cobra.Command {
 	var f installFlags
 	cmd := &cobra.Command{
-		Use:   "install [flags] [USER@]HOST[:PORT]...",
+		Use:   "install [flags] MACHINE...",
 		Short: "Make a swarm of machines over SSH, add to it, or upgrade it",
 		Long: `Make a swarm of machines over SSH, add to it, or upgrade it.
 
@@ -48,7 +48,8 @@ skep's ports only to these machines. Up to three of them become managers. It sto
 Running it again does what is missing: it adds machines, promotes managers, and upgrades skep on one machine after the other,
 the leader last. It stops at the first machine that does not come back healthy.
 
-It logs in with your ssh, as root or as a user with sudo. It makes a docker context for the swarm, and ends with skep status.`,
+A machine is [USER@]HOST[:PORT]. The command logs in with your ssh, as root or as a user with sudo. It makes a docker context for
+the swarm, and ends with skep status.`,
 		Example: `  skep install root@n1.example.com root@n2.example.com root@n3.example.com
   skep install admin@n1 admin@n2 --no-tasks admin@small`,
 		Args: cobra.MinimumNArgs(1),
