@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/moby/moby/client"
+
 	"github.com/skep/skep/bench/labswarm"
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
@@ -30,6 +32,11 @@ func TestFailover_hasOneWriterAndKeepsWhatItGivesUp(t *testing.T) {
 		// This leaves only the first home for the next standby.
 		must(t, s.RetryDocker(s.ctx, "node", "update", "--availability", "drain", s.Third.Name))
 		clients := s.watchBothSides()
+
+		_, err := first.API.SwarmLeave(s.ctx, client.SwarmLeaveOptions{})
+		if err == nil || !strings.Contains(err.Error(), "the standby takes over without the last writes") {
+			t.Fatalf("the home gets this answer when it leaves the swarm: %v", err)
+		}
 
 		t.Log("with the shortest lease, skep on the home is stopped for longer than that")
 		s.shortenLease()

@@ -9,13 +9,14 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/transport/ca"
 )
 
-// Leave removes the node from its swarm and deletes the swarm's local state. On managers it fails
-// with a warning unless force is set.
+// Leave removes the node from its swarm and deletes the swarm's local state. On managers, and on the home of data
+// with an automatic failover, it fails with a warning unless force is set.
 func (n *Node) Leave(ctx context.Context, force bool) error {
 	end, err := n.begin(ctx)
 	if err != nil {
@@ -31,6 +32,9 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	case state == locked && !force:
 		return ErrLeaveLocked
 	case m != nil && !force:
+		if err := n.checkLeaveData(ctx); err != nil {
+			return err
+		}
 		if err := m.checkLeave(); err != nil {
 			return err
 		}
@@ -54,6 +58,20 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 		})
 	}
 	return n.resetMembership()
+}
+
+// checkLeaveData refuses to leave while the node holds a lease. The managers would take the node for dead, and let the standby
+// take over without the last writes.
+func (n *Node) checkLeaveData(ctx context.Context) error {
+	if n.components.Leases == nil {
+		return nil
+	}
+	volumes := n.components.Leases.WrittenVolumes(ctx)
+	if len(volumes) == 0 {
+		return nil
+	}
+	return errLeave("This node is the home of " + words.List(volumes) + ". If it leaves, the standby takes over without the last " +
+		"writes. First move the data away with skep drain on a manager. Use `--force` to ignore this message.")
 }
 
 // countsInQuorum reports whether this node is one of several managers, also if its manager is locked or stopped.

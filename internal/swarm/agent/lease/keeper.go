@@ -346,6 +346,17 @@ func (k *Keeper) Report(ctx context.Context) (localvolume.LeaseReport, error) {
 	return report, nil
 }
 
+// WrittenVolumes returns the data that this node holds under a lease, and that services write to. If no manager answers, the
+// last answer counts.
+func (k *Keeper) WrittenVolumes(ctx context.Context) []string {
+	_ = k.Read(ctx) // only its effect matters
+	var names []string
+	for _, l := range k.answer.Load().GetHeld() {
+		names = append(names, l.GetWrittenVolumes()...)
+	}
+	return names
+}
+
 // AwaitMoves blocks while data that this node holds under a lease is on its way to another node.
 func (k *Keeper) AwaitMoves(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)

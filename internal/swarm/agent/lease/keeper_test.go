@@ -104,6 +104,22 @@ func TestRead_renewsThroughTheWitnessEvenAfterARestart(t *testing.T) {
 	})
 }
 
+func TestWrittenVolumes_areThoseOfTheLatestAnswer(t *testing.T) {
+	onMachine(t, func(t *testing.T, m *machine) {
+		held := leases(true)
+		held[0].WrittenVolumes = []string{"data"}
+		for i, step := range []struct {
+			answer *skepv1.LeasesResponse
+			count  int
+		}{{&skepv1.LeasesResponse{Held: held}, 1}, {nil, 1}, {&skepv1.LeasesResponse{Witnessed: leases(true)}, 0}} {
+			m.answer = step.answer
+			if got := m.WrittenVolumes(t.Context()); len(got) != step.count {
+				t.Errorf("step %d: got %q, want %d volumes", i, got, step.count)
+			}
+		}
+	})
+}
+
 func TestVouches_remembersLeasesAndRevocations(t *testing.T) {
 	onMachine(t, func(t *testing.T, m *machine) {
 		for _, isValid := range []bool{true, false} {
