@@ -99,8 +99,8 @@ func Command() *cobra.Command { return newRootCommand(func(string) string { retu
 func newRootCommand(getenv func(string) string) *cobra.Command {
 	root := command.WithSubcommandsOnly(&cobra.Command{
 		Use:   "skep",
-		Short: "Run your Compose file on several machines",
-		Long: `Run your Compose file on several machines. skep makes Docker Engines a swarm.
+		Short: "Run your Compose file on 1 to 30 machines",
+		Long: `Run your Compose file on 1 to 30 machines. skep makes Docker Engines a swarm.
 
 First steps, on your laptop:
 

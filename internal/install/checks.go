@@ -102,8 +102,12 @@ func (s *Survey) unnamedNode(n swarm.Node) error {
 	if n.Spec.Role == swarm.NodeRoleManager {
 		commands = "docker node demote " + n.ID + " and " + commands
 	}
-	return fmt.Errorf("the swarm of %s also has the node %s, which is down; start and name its machine. "+
-		"If that is gone or was set up anew, run %s on a manager", s.Manager.Target, nodeName(n), commands)
+	cause := "which is down; start and name its machine. If that is gone for good"
+	if slices.ContainsFunc(s.Hosts, func(h *Host) bool { return h.Facts.Hostname == n.Description.Hostname }) {
+		cause = "but the machine with this name has left it or was set up anew. To go on"
+	}
+	return fmt.Errorf("the swarm of %s also has the node %s, %s, first do what skep doctor says about its data, and then run %s",
+		s.Manager.Target, nodeName(n), cause, commands)
 }
 
 // checkStep refuses a step that would fail or do harm.

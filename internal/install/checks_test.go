@@ -50,6 +50,10 @@ func TestInstall_refusesASwarmThatItCannotLeaveWhole(t *testing.T) {
 		{names: "n1 n2 n4", want: "run docker node demote id-n3 and docker node rm id-n3", spoil: func(s *site) {
 			s.nodes[2].Status.State = swarm.NodeStateDown
 		}},
+		{names: "n1 n2 n3 n4", want: "the machine with this name has left it", spoil: func(s *site) {
+			s.nodes[3].Status.State = swarm.NodeStateDown
+			s.machine("n4").info = swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}
+		}},
 	} {
 		inVirtualTime(t, c.want, 4, func(t *testing.T, s *site) {
 			s.mustInstall(oldVersion, "n1 n2 n3 n4")

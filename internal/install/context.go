@@ -3,10 +3,13 @@ package install
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/install/rootshell"
 )
+
+const descriptionPrefix = "skep swarm "
 
 // ContextHost returns the host that a docker context is to lead to: the one that it has, if that is a manager.
 //
@@ -30,4 +33,17 @@ func (p *Plan) ContextHost(c *dockerhost.Context) (string, error) {
 
 // ContextDescription returns the description of the swarm's docker context. It identifies the swarm even after the context's
 // machine has been removed.
-func (p *Plan) ContextDescription() string { return "skep swarm " + p.SwarmID }
+func (p *Plan) ContextDescription() string { return descriptionPrefix + p.SwarmID }
+
+// DefaultContext returns the docker context for a user who has named none: the current one if an earlier run has made it, and
+// otherwise the one named skep.
+func DefaultContext(getenv func(string) string) (*dockerhost.Context, error) {
+	endpoint, err := dockerhost.Find(dockerhost.Options{Getenv: getenv})
+	if err == nil {
+		current, err := dockerhost.ReadContext(endpoint.Context, getenv)
+		if err == nil && strings.HasPrefix(current.Description, descriptionPrefix) {
+			return current, nil
+		}
+	}
+	return dockerhost.ReadContext("skep", getenv)
+}

@@ -146,6 +146,26 @@ func TestPlan_saysWhatOneAndTwoMachinesDoNotGive(t *testing.T) {
 	}
 }
 
+func TestDefaultContext_isTheCurrentOneOnlyIfARunHasMadeIt(t *testing.T) {
+	for description, want := range map[string]string{new(Plan).ContextDescription(): "current", "Docker Desktop": "skep"} {
+		env := map[string]string{"DOCKER_CONFIG": t.TempDir(), "DOCKER_CONTEXT": "current"}
+		getenv := func(name string) string { return env[name] }
+		current, err := dockerhost.ReadContext("current", getenv)
+		if err != nil {
+			t.Fatal(err)
+		}
+		current.Host = "ssh://root@n1"
+		current.Description = description
+		if err := current.Save(); err != nil {
+			t.Fatal(err)
+		}
+		got, err := DefaultContext(getenv)
+		if err != nil || got.Name != want {
+			t.Errorf("with the current context %q, got %+v and the error %v, want %s", description, got, err, want)
+		}
+	}
+}
+
 func TestContextHost_leadsToAManagerOfThisSwarm(t *testing.T) {
 	inVirtualTime(t, "four machines", 4, func(t *testing.T, s *site) {
 		s.mustInstall(newVersion, "n1 n2 n3 n4")

@@ -138,7 +138,7 @@ func checkBackupFile(path string) error {
 func restoreSummary(r *node.Restored, dir string, showsKey bool) string {
 	var b strings.Builder
 	describeRestored(&b, r, dir)
-	fmt.Fprintln(&b, "Start it with skep daemon.")
+	fmt.Fprintln(&b, "Start it with skep socket on, or without the package with skep daemon.")
 	if len(r.Managers) > 0 {
 		fmt.Fprintf(&b, "Do not start these previous managers with their old state:\n  %s\n", strings.Join(r.Managers, "\n  "))
 	}

@@ -58,7 +58,8 @@ the swarm, and ends with skep status.`,
 	flags := cmd.Flags()
 	flags.StringVar(&f.packages, "packages", "",
 		"`DIRECTORY` with skep's packages (default: bin/packages, the current directory, or beside this program)")
-	flags.StringVar(&f.context, "context", "skep", "`NAME` of the docker context for the swarm")
+	flags.StringVar(&f.context, "context", "",
+		"`NAME` of the docker context for the swarm (default: the current one if this command has made it, or skep)")
 	flags.StringVar(&f.network, "network", "", "use the addresses in this `SUBNET` for new machines, such as 10.0.0.0/24")
 	flags.StringArrayVar(&f.noTasks, "no-tasks", nil, "a further `MACHINE` that runs no tasks, such as a small third manager")
 	command.AddPlanFlags(cmd)
@@ -76,7 +77,7 @@ func runInstall(cmd *cobra.Command, f installFlags, args []string) error {
 			return command.Usagef("--network %s is not a subnet such as 10.0.0.0/24", f.network)
 		}
 	}
-	dockerContext, err := dockerhost.ReadContext(f.context, os.Getenv)
+	dockerContext, err := readInstallContext(f.context)
 	if err != nil {
 		return err
 	}
@@ -111,6 +112,13 @@ func runInstall(cmd *cobra.Command, f installFlags, args []string) error {
 		return fmt.Errorf("the swarm is ready, but its docker context was not saved: %w", err)
 	}
 	return printFinalStatus(cmd, dockerContext.Name)
+}
+
+func readInstallContext(name string) (*dockerhost.Context, error) {
+	if name == "" {
+		return install.DefaultContext(os.Getenv)
+	}
+	return dockerhost.ReadContext(name, os.Getenv)
 }
 
 // parseHosts returns the machines of the arguments, followed by those that only --no-tasks names.
@@ -185,6 +193,9 @@ func connectHosts(cmd *cobra.Command, hosts []*install.Host) (disconnect func(),
 		clients = append(clients, api)
 		h.System = system
 		h.API = api
+	}
+	if len(errs) > 0 && len(shells) > 0 {
+		errs = append(errs, errors.New("to replace a machine that is gone for good, leave it out"))
 	}
 	return disconnect, errors.Join(errs...)
 }

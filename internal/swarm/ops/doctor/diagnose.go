@@ -140,7 +140,7 @@ func (d *diagnosis) checkQuorum() {
 			Check: finding.Quorum, IsReboot: isReboot && len(d.Swarm.WithoutLeader) == 0,
 			Cause: strings.Join(append([]string{cause}, d.Swarm.WithoutLeader...), " "),
 			Remedy: "Start or unlock the other managers, and let them reach each other. " +
-				"If they are lost for good, run skep recover.",
+				"If they run, ask one of them: they may have removed this node. If they are lost for good, run skep recover.",
 		})
 		return
 	}

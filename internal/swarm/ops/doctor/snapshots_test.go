@@ -200,6 +200,19 @@ func TestExamine_repeatsOnlyARestoreThatAsksFirst(t *testing.T) {
 	}
 }
 
+func TestExamine_expectsLaterSnapshotsThanARestoredSwarmKnows(t *testing.T) {
+	inSwarm(t, 5, 3, func(s *swarm) {
+		withShop(0, "id9")(s)
+		s.setUpSnapshots(snapshot.Record{Stacks: statuses{"shop": {Time: time.Now(), Volumes: []string{"v0"}}}})
+		restored := new(*records.Get(s.store.View(), "v0"))
+		restored.MarkRestored(time.Now())
+		s.transact(func(tx *store.Tx) error { return records.Put(tx, restored) })
+		if remedy := s.examine().Findings[0].Remedy; !strings.Contains(remedy, "00:00 UTC or a later one, and lose later writes") {
+			t.Errorf("got %s", remedy)
+		}
+	})
+}
+
 func TestExamine_offersTheSnapshotOfLostData(t *testing.T) {
 	for _, c := range []struct {
 		stack   string

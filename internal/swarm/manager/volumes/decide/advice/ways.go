@@ -233,6 +233,9 @@ func (a *advice) offerSnapshot() {
 		return
 	}
 	text := "return the whole stack to its snapshot of " + last.Time.UTC().Format("2006-01-02 15:04 UTC")
+	if a.volumes[0].Unverified { // the swarm's state may be from a backup, which knows of no later snapshot
+		text += " or a later one"
+	}
 	if len(lacking) > 0 {
 		text += " (which lacks " + words.List(lacking) + ")"
 	}
