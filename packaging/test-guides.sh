@@ -104,7 +104,13 @@ add_machine() {
 	await visit --resolve shop.example.com:443:192.0.2.4
 }
 
+# remove_machine removes the home of the site's data.
 remove_machine() {
+	run 1 'skep volume move --replace --stack shop n4'
+	await standby
+	run 4 'docker swarm leave 2>&1 | grep "skep drain"'
+	visit
+	before=$(rows shop)
 	run $laptop 'skep drain n4'
 	run 4 'docker swarm leave'
 	await run $laptop 'docker node rm n4'
@@ -113,6 +119,7 @@ remove_machine() {
 	run 4 'apt-get purge -y -qq skep >/dev/null; test -z "$(nft list tables | grep skep; find /etc/systemd -name "skep-firewall*")"'
 	halt 4 KILL
 	await has_recovered
+	prints "$before" rows shop
 }
 
 cut_machines() {
