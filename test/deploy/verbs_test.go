@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -157,9 +158,12 @@ func (p verbs) testDown(t *testing.T) {
 }
 
 func (p verbs) testDownWithVolumes(t *testing.T) {
-	versions := p.versions(t)
+	steadyVersions := func() []string { // each run of a scheduled job changes its version
+		return slices.DeleteFunc(p.versions(t), func(v string) bool { return strings.HasPrefix(v, "shop_cron@") })
+	}
+	versions := steadyVersions()
 	must(t, contains(p.skep(t, "down", "--volumes", "--dry-run"), "shop_data", "standby"))
-	wantSame(t, "services after a dry run", p.versions(t), versions)
+	wantSame(t, "services after a dry run", steadyVersions(), versions)
 	p.skep(t, "down", "--volumes", "--yes")
 	if left := p.onEngines(t, "volume", "ls", "--quiet"); len(left) != 1 || !strings.HasPrefix(left[0], "shop_uploads-") {
 		t.Errorf("the volumes %q are left, want only the one with the project's directory", left)
