@@ -60,6 +60,12 @@ type node struct {
 // given role. All daemons get the flags.
 func newSwarm(t *testing.T, role string, flags ...string) *swarm {
 	t.Helper()
+	return newSwarmOfEngines(t, labtest.NoFirewall(), role, flags...)
+}
+
+// newSwarmOfEngines is like newSwarm, with other flags for the engines.
+func newSwarmOfEngines(t *testing.T, engineFlags []string, role string, flags ...string) *swarm {
+	t.Helper()
 	labtest.Skip(t)
 	clis := labtest.CLIs()
 	if len(clis) == 0 {
@@ -67,7 +73,7 @@ func newSwarm(t *testing.T, role string, flags ...string) *swarm {
 	}
 	s := &swarm{exe: labtest.Binary(t), cli: clis[0], history: newHistory(t)}
 	s.lab = labtest.Up(t, lab.Config{
-		Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, image)}, DockerdFlags: labtest.NoFirewall(),
+		Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, image)}, DockerdFlags: engineFlags,
 	}, 3)
 	s.dir = filepath.Join(s.lab.Dir(), "skep")
 	if err := os.Mkdir(s.dir, 0o700); err != nil {

@@ -20,7 +20,9 @@ import (
 // the service's name, and the other one uses the published port of n3.
 func TestDatabase_keepsItsProcessAndTransactionsThroughCuts(t *testing.T) {
 	t.Parallel()
-	s := newSwarm(t, "worker")
+	// The engines keep their firewall, as usual. Without it, the kernel tracks no connections before skep has written its first
+	// rule for a published port, and that rule then resets those that skep has accepted meanwhile.
+	s := newSwarmOfEngines(t, nil, "worker")
 	must(t, s.lab.Load(t.Context(), labtest.ImageTar(t, postgresImage, programs.PostgresFiles(t)), "n2", "n3"))
 	s.setAvailability(t, s.n1, "drain")
 	s.docker(t, "network", "create", "--driver", "overlay", "shop")
