@@ -109,7 +109,7 @@ remove_machine() {
 	run 1 'skep volume move --replace --stack shop n4'
 	await standby
 	run 4 'docker swarm leave 2>&1 | grep "skep drain"'
-	visit
+	await visit
 	before=$(rows shop)
 	run $laptop 'skep drain n4'
 	run 4 'docker swarm leave'
