@@ -104,12 +104,17 @@ func (b *fakeManager) notify() {
 // loseStatuses ends all sessions and forgets the reported statuses, like a leader that failed
 // before it stored them.
 func (b *fakeManager) loseStatuses() {
+	b.fallBackTo(&swarmv1.TaskStatus{State: swarmv1.TaskState_ASSIGNED})
+}
+
+// fallBackTo ends all sessions, and gives each task an earlier status. Later reports were lost with the session.
+func (b *fakeManager) fallBackTo(earlier *swarmv1.TaskStatus) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, w := range b.nodes {
 		for id, t := range w.tasks {
 			t = proto.CloneOf(t)
-			t.Status = &swarmv1.TaskStatus{State: swarmv1.TaskState_ASSIGNED}
+			t.Status = earlier
 			w.tasks[id] = t
 		}
 	}

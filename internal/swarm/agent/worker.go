@@ -309,8 +309,9 @@ func (c *taskState) unassign() *taskState {
 	return c
 }
 
-// sameProgress reports whether two statuses have the same state, readiness and anonymous volumes.
+// sameProgress reports whether two statuses have the same state, text and anonymous volumes. The text says whether a task
+// is ready, or why it waits. A node reports a text only when it changes, so a new session must repeat one that was lost.
 func sameProgress(a, b *swarmv1.TaskStatus) bool {
 	sameVolumes := maps.Equal(a.GetContainer().GetAnonymousVolumes(), b.GetContainer().GetAnonymousVolumes())
-	return sameVolumes && a.GetState() == b.GetState() && extension.ReadinessOf(a) == extension.ReadinessOf(b)
+	return sameVolumes && a.GetState() == b.GetState() && extension.SameText(a, b)
 }

@@ -127,6 +127,26 @@ func TestAgent_reportsTasksThatEndedBetweenSessions(t *testing.T) {
 	})
 }
 
+// unhealthyEngine has tasks that run, and never pass their health check.
+type unhealthyEngine struct{ *sim.Executor }
+
+func (unhealthyEngine) Start(ctx context.Context, _ *swarmv1.Task) (extension.Readiness, error) {
+	executor.ReportWait(ctx, extension.CheckFailsMessage(1, "connection refused"))
+	<-ctx.Done()
+	return extension.Started, ctx.Err()
+}
+
+func TestAgent_repeatsWhyATaskWaitsIfThatWasLostWithASession(t *testing.T) {
+	t.Parallel()
+	b := newFakeManager(t)
+	b.runAgent(t, "n1", "", unhealthyEngine{sim.New(sim.Timing{})})
+	b.change("n1", func(w *fakeNode) { w.assign(newTask("a")) })
+	checkFails := func(w *fakeNode) bool { return extension.CheckFails(w.tasks["a"].GetStatus()) }
+	b.waitFor(t, "n1", checkFails)
+	b.fallBackTo(&swarmv1.TaskStatus{State: swarmv1.TaskState_STARTING, Message: "starting"})
+	b.waitFor(t, "n1", checkFails)
+}
+
 func TestAgent_resubscribesWhenAnAssignmentMessageIsLost(t *testing.T) {
 	t.Parallel()
 	b := newFakeManager(t)
