@@ -31,6 +31,7 @@ type machines struct {
 	last  *plan.Plan
 	// managers and withoutLeases have hostnames.
 	managers, withoutLeases []string
+	standbys                []*localvolume.Standby
 }
 
 func newMachines(t *testing.T, files map[string]string) *machines {

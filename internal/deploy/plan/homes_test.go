@@ -102,6 +102,9 @@ func (m *machines) store() *store.Store {
 			r.Token = m.found[node+v.Name].Token
 			err = errors.Join(err, records.Put(tx, r))
 		}
+		for _, standby := range m.standbys {
+			err = errors.Join(err, records.PutStandby(tx, standby))
+		}
 		return err
 	})
 	if err != nil {
@@ -130,6 +133,23 @@ func TestNew_namesTheMoveAfterWhichAStackNeedsOneMachine(t *testing.T) {
 func TestNew_warnsOfAStandbyThatConstraintsPrevent(t *testing.T) {
 	file := web("volumes: ['/srv/a:/a'], deploy: {labels: {skep.standby: 1m}, placement: {constraints: [node.hostname==n1]}}")
 	newMachines(t, nil).want(file, "WARNING /srv/a gets no standby").want(strings.Replace(file, "==", "!=", 1), "!standby")
+}
+
+func TestNew_warnsThatAStandbyIsRemovedOnlyIfNoServiceAsksForIt(t *testing.T) {
+	const mount = "volumes: ['/srv/a:/a'], deploy: {labels: {skep.shared-data: 'true'"
+	const warning = "the standby of /srv/a is removed"
+	m := newMachines(t, nil).want(web(mount + ", skep.standby: 1m}}")).apply("n1")
+	m.record("/srv/a", "n1", "shop_web")
+	m.found["n1/srv/a"] = volumestatus.Found{Exists: true, KeepsData: true, Token: "1a2b-3c4d-5e"}
+	m.standbys = []*localvolume.Standby{{
+		ID: "s1", Node: localvolume.Node{ID: "n2", Hostname: "n2"}, Tokens: map[string]string{"/srv/a": "1a2b-3c4d-5e"}, Time: time.Now(),
+	}}
+	m.want(web(mount+"}}"), warning)
+
+	m.Services[0].Spec.Name = "blog_web"
+	m.Services[0].Spec.Labels[stack.Label] = "blog"
+	clear(m.Deployed)
+	m.want(web(mount+"}}"), "!refused", "!"+warning, "!no other machine has a copy")
 }
 
 func TestNew_refusesAWriterFromASecondStack(t *testing.T) {

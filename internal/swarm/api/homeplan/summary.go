@@ -8,6 +8,7 @@ import (
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/advice"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -51,6 +52,7 @@ func (p *planner) reportCopies() {
 			p.note("skep cannot move, copy or save %s: %s", d.name, d.obstacle.Reason)
 		case isAsked && len(suitable) < 2:
 			p.warn("%s gets no standby until a second node meets the constraints of its services", d.name)
+		case p.isAskedElsewhere(d):
 		case !isAsked && records.StandbyOf(p.View, d.name) != nil && len(d.writers) > 0 && !slices.ContainsFunc(p.Planned, asks):
 			p.warn("the standby of %s is removed, since the files no longer ask for one", d.name)
 		case !isAsked && !d.isPerReplica && len(suitable) > 1 && slices.ContainsFunc(d.writers, waits):
@@ -60,6 +62,13 @@ func (p *planner) reportCopies() {
 	if len(unprotected) > 0 {
 		p.note("no other machine has a copy of %s; to keep one, add x-skep: {standby: 1m}", words.List(unprotected))
 	}
+}
+
+// isAskedElsewhere reports whether a service outside of the stack shares the data, and asks for its standby.
+func (p *planner) isAskedElsewhere(d *dataItem) bool {
+	return d.record != nil && slices.ContainsFunc(p.users[d.name], func(u *records.User) bool {
+		return stackOf(u.Service) != p.Stack && datagroup.AsksForStandby(u, d.record)
+	})
 }
 
 // reportFailover warns of data that does not ask for an automatic failover, and refuses now what the leader would refuse half way.
