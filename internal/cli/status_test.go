@@ -36,6 +36,14 @@ blog    3         2/2     n2     STAYS DOWN: no standby   NONE
 	}
 }
 
+func TestStatus_saysHowManyFaultsItLeavesOut(t *testing.T) {
+	faults := `,"Faults":[{"Cause":"One."},{"Cause":"Two."},{"Cause":"Three."},{"Cause":"Four."},{"Cause":"Five."}]`
+	useManager(t, map[string]string{"/skep/status": statusOf(faults)})
+	if _, out, _ := skep("status"); !strings.HasSuffix(out, "- Three.\n- and 2 more\n") {
+		t.Errorf("got:\n%s", out)
+	}
+}
+
 func TestStatus_beginsWithWhatIsDownAndHasTheExitStatusOfTheDoctor(t *testing.T) {
 	const outage = `,"Outages":[{"Name":"blog","Cause":"its data is away","Ways":[{"Text":"go back","Command":"skep snapshot restore blog"}]}]`
 	const want = "blog is down, and does not return by itself: its data is away.\nYou can go back:\n  skep snapshot restore blog\n\nSTACK"

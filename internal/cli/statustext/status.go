@@ -120,4 +120,7 @@ func printFaults(s screen.Screen, status *swarmstatus.Status) {
 		}
 		s.Paragraph("- ", words.Printable(cause))
 	}
+	if more := len(status.Faults) - maxFaults; more > 0 {
+		s.Paragraph("- ", fmt.Sprintf("and %d more", more))
+	}
 }
