@@ -32,7 +32,7 @@ func (s Router) importTar(w http.ResponseWriter, r *http.Request, vars map[strin
 	return serveUpload(w, r, strings.Join(names, ", "), func(ctx context.Context, files volumecopy.Files) (any, error) {
 		var warning string
 		files.Warn = func(text string) { warning = text }
-		request := importRequest{names: names, from: from, node: query.Get("node"), stack: files.Stack}
+		request := importRequest{action: "import", names: names, from: from, node: query.Get("node"), stack: files.Stack}
 		request.stage = func(ctx context.Context, n volumecopy.Node, h *localvolume.Handover, parts []localvolume.Part) error {
 			files.Stack = h.Loads[0].Stack
 			return n.StageImport(ctx, h.ID, files, parts)
@@ -47,7 +47,9 @@ func (s Router) importTar(w http.ResponseWriter, r *http.Request, vars map[strin
 func (s Router) useOlder(w http.ResponseWriter, r *http.Request, vars map[string]string) error {
 	name := path.Clean(vars["name"])
 	older := path.Clean(r.URL.Query().Get("older"))
-	request := importRequest{names: []string{name}, from: map[string]string{name: older}, node: r.URL.Query().Get("node")}
+	request := importRequest{
+		action: "use the older copy of", names: []string{name}, from: map[string]string{name: older}, node: r.URL.Query().Get("node"),
+	}
 	if request.node == "" || localvolume.OlderSince(older).IsZero() {
 		return dockerapi.Invalid("give a node, and the name or the path of an older copy on it, as skep volume ls shows them")
 	}
@@ -73,7 +75,9 @@ func (s Router) useOlder(w http.ResponseWriter, r *http.Request, vars map[string
 
 // importRequest asks for other data in some volumes.
 type importRequest struct {
-	names []string
+	// action is for errors: "cannot ACTION volume NAME".
+	action string
+	names  []string
 	// from has Part.From by name, where that is another name. node and stack may be empty.
 	from        map[string]string
 	node, stack string
@@ -98,7 +102,8 @@ func (s Router) runImport(ctx context.Context, request importRequest) (volumesta
 		return s.Engines.OnNode(ctx, to.ID, func(ctx context.Context, n volumecopy.Node) error { return request.stage(ctx, n, h, parts) })
 	})
 	if err != nil {
-		return volumestatus.Imported{}, fmt.Errorf("cannot import volume %s on node %s: %w", strings.Join(request.names, ", "), to, err)
+		names := strings.Join(request.names, ", ")
+		return volumestatus.Imported{}, fmt.Errorf("cannot %s volume %s on node %s: %w", request.action, names, to, err)
 	}
 	return describeImport(before, to, older), nil
 }
