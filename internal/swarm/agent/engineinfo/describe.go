@@ -20,6 +20,7 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/version"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/runoptions"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -227,7 +228,10 @@ func (i *engineInfo) description(plugins []managedPlugin) *swarmv1.NodeDescripti
 	d.Engine.Labels[skeplabel.Version] = version.Version
 	// The engine's overlay driver only works in the engine's own swarm mode. Managers would send this
 	// node tasks on networks of stock engines, and each of them would fail.
-	networks := slices.DeleteFunc(slices.Clone(i.Plugins.Network), func(name string) bool { return name == "overlay" })
+	// The engine lists skep's driver only from its first use, so the node itself says whether it has that driver.
+	networks := slices.DeleteFunc(slices.Clone(i.Plugins.Network), func(name string) bool {
+		return name == "overlay" || name == extension.CarrierSkep
+	})
 	for kind, names := range map[string][]string{
 		"Volume":  slices.Concat(i.Plugins.Volume, driversOf(plugins, "docker.volumedriver")),
 		"Log":     slices.Concat(i.Plugins.Log, driversOf(plugins, "docker.logdriver")),

@@ -65,7 +65,7 @@ func TestDescriber_remembersAnEngineThatIsDown(t *testing.T) {
 			return
 		}
 		_, _ = w.Write([]byte(`{"Name":"n1","OSType":"linux","Architecture":"x86_64","NCPU":2,"MemTotal":1024,"ServerVersion":"20.10.24",
-			"Labels":["rack=a","ssd"],"Plugins":{"Volume":["local"],"Network":["macvlan","overlay","bridge"],"Authorization":null,"Log":["syslog"]},
+			"Labels":["rack=a","ssd"],"Plugins":{"Volume":["local"],"Network":["macvlan","overlay","skep","bridge"],"Authorization":null,"Log":["syslog"]},
 			"GenericResources":[{"NamedResourceSpec":{"Kind":"gpu","Value":"u1"}},{"DiscreteResourceSpec":{"Kind":"ssd","Value":3}}],"New":{"a":1}}`))
 	}))
 	defer server.Close()
@@ -83,7 +83,7 @@ func TestDescriber_remembersAnEngineThatIsDown(t *testing.T) {
 	for _, p := range d.GetEngine().GetPlugins() {
 		names = append(names, p.GetType()+"/"+p.GetName())
 	}
-	// Without overlay, which would attract tasks on networks of stock engines.
+	// Without overlay, which would attract tasks on networks of stock engines, and without skep, which the node adds itself.
 	if want := []string{"Log/syslog", "Network/bridge", "Network/macvlan", "Volume/local"}; !slices.Equal(names, want) {
 		t.Errorf("plugins %v, want %v", names, want)
 	}
