@@ -184,9 +184,11 @@ func (o *operation) awaitEngines(ctx context.Context) {
 func (o *operation) awaitStop(ctx context.Context) (deadline time.Time, err error) {
 	began := time.Now()
 	margin := stopMargin
-	// The tasks of a home that does not answer count until its lease has expired.
-	if l := records.LeaseOf(o.Store.View(), o.Records[0].Name); o.IsFailover() && l != nil {
-		margin += l.Wait()
+	if o.IsFailover() {
+		// The tasks of a home that does not answer count until its lease has expired.
+		if l := records.LeaseOf(o.Store.View(), o.Records[0].Name); l != nil {
+			margin += l.Wait()
+		}
 	}
 	deadline = began.Add(margin)
 	for {

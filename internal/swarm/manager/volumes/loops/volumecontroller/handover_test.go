@@ -168,6 +168,20 @@ func TestSnapshotRestore_holdsItsStackUntilAllDataIsInPlace(t *testing.T) {
 	})
 }
 
+func TestSnapshotRestore_bringsBackAStackWithoutData(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.deploy("web", labeled(swarmv1.LabelStack, "shop"), constrained("node.id==n1"))
+		s.wantRunning("web", "n1")
+		if err := s.result(begin(func() error { return s.handOver(s.restoreOf()) })); err != nil {
+			s.Fatal(err)
+		}
+		s.wantRunning("web", "n1")
+		if image := s.wanted("web")[0].GetSpec().GetContainer().GetImage(); image != saved {
+			s.Errorf("web runs the image %q, want %q", image, saved)
+		}
+	})
+}
+
 func TestSnapshotRestore_thatCannotFinishGivesWayToAnother(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.interruptRestore()
