@@ -106,7 +106,7 @@ add_machine() {
 
 # remove_machine removes the home of the site's data.
 remove_machine() {
-	run 1 'skep volume move --replace --stack shop n4'
+	run 1 'skep volume move --replace --yes --stack shop n4'
 	await standby
 	run 4 'docker swarm leave 2>&1 | grep "skep drain"'
 	await visit

@@ -212,6 +212,7 @@ take_over() {
 	says "Nothing is left to do" /usr/bin/skep takeover --dry-run
 	before=$(containers)
 	says "nothing was changed" answer n "/usr/bin/skep takeover --tasks"
+	says "add --yes" /usr/bin/skep takeover --tasks </dev/null
 	[ "$(containers)" = "$before" ] || fail "a task has moved"
 	answer y "/usr/bin/skep takeover --tasks"
 	await runs_task

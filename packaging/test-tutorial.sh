@@ -248,7 +248,7 @@ standby_is_newer_than() {
 	[ -n "$age" ] && [ $(($(date +%s) - age - 2)) -gt "$1" ]
 }
 move_home() {
-	run "$1" "skep volume move --replace --stack shop n$1"
+	run "$1" "skep volume move --replace --yes --stack shop n$1"
 	await standby
 }
 

@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"bytes"
 	"crypto/tls"
 	"io"
 	"log"
@@ -19,6 +20,7 @@ import (
 type fakeAPI struct {
 	*httptest.Server
 	mu       sync.Mutex
+	bodies   string
 	requests []string // guarded by mu
 }
 
@@ -30,7 +32,10 @@ func newFakeAPI(t *testing.T, answer http.HandlerFunc) *fakeAPI {
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
 	f := &fakeAPI{}
 	f.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(bytes.NewReader(body))
 		f.mu.Lock()
+		f.bodies += string(body)
 		f.requests = append(f.requests, r.Method+" "+r.URL.RequestURI())
 		f.mu.Unlock()
 		answer(w, r)
@@ -38,6 +43,12 @@ func newFakeAPI(t *testing.T, answer http.HandlerFunc) *fakeAPI {
 	f.Config.ErrorLog = log.New(io.Discard, "", 0)
 	t.Cleanup(f.Close)
 	return f
+}
+
+func (f *fakeAPI) receivedBodies() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.bodies
 }
 
 func (f *fakeAPI) received() []string {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -44,6 +45,11 @@ func fromDocker(args []string) ([]string, error) {
 	}
 	if flags.Arg(0) != "skep" {
 		return args, nil
+	}
+	for _, name := range []string{"host", "context", "config"} {
+		if flag := flags.Lookup(name); flag.Changed && strings.TrimSpace(flag.Value.String()) == "" {
+			return nil, fmt.Errorf("docker skep: --%s has an empty value", name)
+		}
 	}
 	settings := map[string]string{}
 	if *host != "" || *context != "" {

@@ -51,7 +51,8 @@ func Run(ctx context.Context, args []string, streams Streams) int {
 		return report(streams.Err, err)
 	}
 	root := newRootCommand(os.Getenv)
-	root.SetArgs(flagsyntax.Normalise(root, args))
+	args = flagsyntax.Normalise(root, args)
+	root.SetArgs(args)
 	root.SetIn(streams.In)
 	root.SetOut(streams.Out)
 	root.SetErr(streams.Err)
@@ -69,10 +70,13 @@ func Run(ctx context.Context, args []string, streams Streams) int {
 		if err := cmd.ValidateFlagGroups(); err != nil {
 			return err
 		}
+		if err := checkExperimental(cmd); err != nil {
+			return err
+		}
 		isAccepted = true
 		return nil
 	}
-	cmd, err := root.ExecuteContextC(ctx)
+	cmd, err := execute(ctx, root, args)
 	status := report(streams.Err, err)
 	if err != nil && !isAccepted || errors.As(err, &command.UsageError{}) {
 		usage := cmd.UseLine()
@@ -82,6 +86,25 @@ func Run(ctx context.Context, args []string, streams Streams) int {
 		fmt.Fprintf(streams.Err, "Usage: %s\n", usage)
 	}
 	return status
+}
+
+// execute runs the command that args name, unless flagsyntax.Check refuses them.
+func execute(ctx context.Context, root *cobra.Command, args []string) (*cobra.Command, error) {
+	if cmd, err := flagsyntax.Check(root, args); err != nil {
+		return cmd, cmd.FlagErrorFunc()(cmd, err)
+	}
+	return root.ExecuteContextC(ctx)
+}
+
+// checkExperimental refuses --experimental where it has no effect. The commands of standalone Swarm have always accepted it.
+func checkExperimental(cmd *cobra.Command) error {
+	if !cmd.Flags().Changed(command.ExperimentalFlag) || !cmd.HasParent() {
+		return nil
+	}
+	if cmd.GroupID == "standalone" || cmd.Name() == "daemon" {
+		return nil
+	}
+	return cmd.FlagErrorFunc()(cmd, errors.New("--experimental is only for skep manage and skep daemon"))
 }
 
 // report prints the error of a command, if there is one to print, and returns the exit status.

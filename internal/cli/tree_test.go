@@ -50,7 +50,10 @@ func useManager(t *testing.T, bodies map[string]string) *fakeAPI {
 	return api
 }
 
-const shopServices = `[{"Spec":{"Name":"shop_db","Labels":{"com.docker.stack.namespace":"shop"}}},{"Spec":{"Name":"db"}}]`
+const (
+	shopDB       = `{"ID":"id1","Spec":{"Name":"shop_db","Labels":{"com.docker.stack.namespace":"shop"}}}`
+	shopServices = `[` + shopDB + `,{"Spec":{"Name":"db"}}]`
+)
 
 func wantUsage(t *testing.T, line string) (errs string) {
 	t.Helper()

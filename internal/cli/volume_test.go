@@ -35,7 +35,11 @@ const shopVolumes = `[{"Name":"shop_data","State":"placed","Stack":"shop","Servi
 	"Unrecorded":[{"Node":{"Hostname":"n3"}}],"Standby":{"Node":{"Hostname":"n2"},"Time":"2027-01-04T03:00:00Z"}}]`
 
 func inShop(t *testing.T) *fakeAPI {
-	api := useManager(t, map[string]string{"/skep/volumes": shopVolumes})
+	api := useManager(t, map[string]string{
+		"/skep/volumes": shopVolumes, "/services": shopServices, "/info": `{"Swarm":{"LocalNodeState":"active","ControlAvailable":true}}`,
+		"/services/id1": shopDB, "/services/shop_db": shopDB,
+		"/snapshots/restore": `{"Done":true,"Plan":["the plan"],"Snapshots":[{"ID":"0123abcd","Stack":"shop"}]}`,
+	})
 	t.Chdir(composetest.Write(t, map[string]string{"compose.yaml": "name: shop\nservices: {db: {image: a}}\nvolumes: {data: }", "a.tar": ""}))
 	return api
 }
@@ -52,16 +56,6 @@ func TestVolumeCommands_knowTheFolderAndOnlyShowTheirPlanInADryRun(t *testing.T)
 	} {
 		if code, out, errs := skep("volume " + line + " --dry-run"); code != 0 || !strings.Contains(out, want) {
 			t.Errorf("%s: status %d: %s%s", line, code, out, errs)
-		}
-	}
-	wantOnlyReads(t, api)
-}
-
-func TestFolder_givesAScriptNoStackToLose(t *testing.T) {
-	api := inShop(t)
-	for _, line := range []string{"volume failover", "volume import -i a.tar", "snapshot restore"} {
-		if errs := wantUsage(t, line); !strings.Contains(errs, "--stack shop, or add --yes") {
-			t.Errorf("%s: %s", line, errs)
 		}
 	}
 	wantOnlyReads(t, api)

@@ -27,10 +27,15 @@ type Selection struct {
 	Stack string
 	// Services has full names. Empty means all.
 	Services []string
+	// Except has the full names of services that are left out.
+	Except []string
 }
 
+// IsWhole reports whether the selection is the whole stack.
+func (in Selection) IsWhole() bool { return len(in.Services)+len(in.Except) == 0 }
+
 func (in Selection) has(name string) bool {
-	return len(in.Services) == 0 || slices.Contains(in.Services, name)
+	return (len(in.Services) == 0 || slices.Contains(in.Services, name)) && !slices.Contains(in.Except, name)
 }
 
 // Stop stops services, each before those that it waits for.

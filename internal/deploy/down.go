@@ -37,7 +37,7 @@ func Down(ctx context.Context, cfg Config, in Selection, removal Removal) error 
 			if err := d.removeServices(ctx, in); err != nil {
 				return err
 			}
-			if len(in.Services) > 0 {
+			if !in.IsWhole() {
 				return nil
 			}
 			if err := d.removeRest(ctx, removal.External); err != nil {

@@ -113,7 +113,7 @@ journey_takeover() {
 	step "skep takeover --tasks"
 	start_client 1
 	start_client 2
-	on 1 timeout 900 skep takeover --tasks
+	on 1 timeout 900 skep takeover --tasks --yes
 	for k in 1 2; do
 		prints inactive engine $k info --format '{{.Swarm.LocalNodeState}}'
 		get 192.0.2.$k:$web >/dev/null

@@ -63,14 +63,14 @@ var commands = []struct {
 	}},
 	{"volume import", func(t *testing.T, c clienttest.Client, to *task) {
 		text := rand.Text()
-		c.Skep(t, "volume", "import", to.idleVolume).Input(clienttest.Archive(t, "imported", text)).Output()
+		c.Skep(t, "volume", "import", "--yes", to.idleVolume).Input(clienttest.Archive(t, "imported", text)).Output()
 		to.node.wantFile(t, to.idleVolume, "imported", text)
 	}},
 	{"volume --stack", func(t *testing.T, c clienttest.Client, to *task) {
 		flag := "--stack=" + to.node.idleStack()
 		archive := c.Skep(t, "volume", "export", flag).Output()
-		c.Skep(t, "volume", "import", flag).Input(archive).Want("(?s)Imported " + to.idleVolume + " on " + to.node.Name + ".*")
-		c.Skep(t, "volume", "failover", flag).Want("(?s)No data .* is lost.*")
+		c.Skep(t, "volume", "import", "--yes", flag).Input(archive).Want("(?s)Imported " + to.idleVolume + " on " + to.node.Name + ".*")
+		c.Skep(t, "volume", "failover", "--yes", flag).Want("(?s)No data .* is lost.*")
 	}},
 }
 
@@ -142,7 +142,7 @@ func testSnapshots(t *testing.T, transports []transport, to *task) {
 	dir := to.node.swarm.dir
 	name := to.node.idleStack()
 	write := func(text string) {
-		admin.Skep(t, "volume", "import", to.idleVolume).Input(clienttest.Archive(t, "saved", text)).Output()
+		admin.Skep(t, "volume", "import", "--yes", to.idleVolume).Input(clienttest.Archive(t, "saved", text)).Output()
 	}
 	write("before")
 	for _, other := range to.node.swarm.nodes {
@@ -156,7 +156,7 @@ func testSnapshots(t *testing.T, transports []transport, to *task) {
 	admin.Skep(t, "snapshot", "setup", "--password-file", filepath.Join(dir, "password"), filepath.Join(dir, "repository")).Output()
 	for _, via := range transports[1:] {
 		write("after")
-		via.client.Skep(t, "snapshot", "restore", name).Want("(?s).*The stack " + name + " runs.*")
+		via.client.Skep(t, "snapshot", "restore", "--yes", name).Want("(?s).*The stack " + name + " runs.*")
 		to.node.wantFile(t, to.idleVolume, "saved", "before")
 		via.client.Skep(t, "snapshot", "export", name, to.idleVolume, "saved").Want("(?s).*before.*")
 	}

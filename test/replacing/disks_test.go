@@ -72,7 +72,7 @@ func importsAndGoesBack(s swarm) {
 	s.skep("volume export --stack shop -o shop.tar")
 	s.writeShop("replaced")
 	s.Run("docker service scale shop_db=0")
-	s.skep("volume import --stack shop -i shop.tar")
+	s.skep("volume import --yes --stack shop -i shop.tar")
 	s.Run("docker service scale shop_db=1")
 	s.wantShop("n3", "exported")
 
@@ -80,7 +80,7 @@ func importsAndGoesBack(s swarm) {
 	listed := s.skep("volume ls")
 	for name, older := range map[string]string{"shop_bound": `/srv/bound\.older-[\d-]+`, "/srv/disk": `/srv/disk/\.skep-copies/data\.older-[\d-]+`} {
 		s.want(listed, older)
-		s.skep("volume use " + name + " n3 " + regexp.MustCompile(older).FindString(listed))
+		s.skep("volume use --yes " + name + " n3 " + regexp.MustCompile(older).FindString(listed))
 	}
 	s.Run("docker service scale shop_db=1")
 	s.wantShop("n3", "replaced")

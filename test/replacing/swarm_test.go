@@ -102,7 +102,7 @@ func (s swarm) failOver(stack, home string) string {
 	s.T.Helper()
 	s.Crash(home)
 	s.Until("docker node ls | grep '" + home + " .*Down'")
-	return s.skep("volume failover --stack " + stack)
+	return s.skep("volume failover --yes --stack " + stack)
 }
 
 func (s swarm) awaitReady() {

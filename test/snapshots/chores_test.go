@@ -50,7 +50,7 @@ func refreshesStaging(s *swarm) {
 
 	s.write("staging", "old", "named", "anonymous", "path")
 	s.Run("$SKEP volume export --stack shop -o shop.tar && docker service scale -d staging_web=0")
-	s.Until("$SKEP volume import --stack staging -i shop.tar")
+	s.Until("$SKEP volume import --yes --stack staging -i shop.tar")
 	s.Run("docker service scale -d staging_web=1")
 	s.Until(tiny("staging", "echo"))
 	s.wantShop("staging", "7")
@@ -140,13 +140,14 @@ func prunesFromATrustedMachine(s *swarm) {
 	size := mebibytes()
 
 	// An intruder has the managers' credentials. These cannot delete, and forged snapshots displace no real ones.
-	s.want(s.record("! RESTIC_CACERT=vault.crt $SKEP snapshot prune --remove shop $REPO"), "refuses deletions")
+	s.want(s.record("! RESTIC_CACERT=vault.crt $SKEP snapshot prune --yes --remove shop $REPO"), "refuses deletions")
 	host := regexp.MustCompile(`skep-\w+`).FindString(s.Run("$RESTIC snapshots --json | grep -o 'hostname.:.[^,]*'"))
 	s.Run("echo forged | $RESTIC backup --stdin --stdin-filename shop.json --tag skep-manifest --time '2099-01-01 00:00:00' --host " + host)
-	s.want(s.record("$SKEP snapshot prune --keep within=30d,monthly=12 $RESTIC_REPOSITORY"), "deletes 0 snapshots")
+	s.want(s.record("$SKEP snapshot prune --yes --keep within=30d,monthly=12 $RESTIC_REPOSITORY"), "deletes 0 snapshots")
+	s.want(s.record("! $SKEP snapshot prune --keep last=1 $RESTIC_REPOSITORY </dev/null"), "This deletes", "add --yes")
 	s.wantListed("shop", before["shop"])
 
-	s.want(s.record("$SKEP snapshot prune --keep last=2 --remove staging $RESTIC_REPOSITORY"), "forged snapshots", "room is free")
+	s.want(s.record("$SKEP snapshot prune --yes --keep last=2 --remove staging $RESTIC_REPOSITORY"), "forged snapshots", "room is free")
 	s.wantListed("shop", before["shop"][len(before["shop"])-1:])
 	s.wantListed("staging", nil)
 	if now := mebibytes(); size-now < 30 {

@@ -68,7 +68,11 @@ func (s *swarm) testClient(t *testing.T, exe string) {
 	other := map[string]string{"n2": "n3", "n3": "n2"}[home]
 	c.Docker(t, "service", "scale", "--detach", service+"=0").Output()
 	s.waitForContainers(t, 0)
-	c.Skep(t, "volume", "import", volume).Input(clienttest.Archive(t, "row", "imported")).Output()
+	importing := []string{"volume", "import", volume}
+	if exe == s.new { // older releases lack the flag
+		importing = append(importing, "--yes")
+	}
+	c.Skep(t, importing...).Input(clienttest.Archive(t, "row", "imported")).Output()
 	c.Docker(t, "service", "scale", "--detach", service+"=1").Output()
 	wantDataOn(home)
 	c.Skep(t, "volume", "move", volume, other).Output()

@@ -142,11 +142,11 @@ func (s *swarm) storeCopies(t *testing.T) {
 
 func (s *swarm) checkCopies(t *testing.T) {
 	manager := s.nodes[0]
-	s.waitForOutput(t, "", s.new, "volume", "failover", "--host", manager.host, "files")
+	s.waitForOutput(t, "", s.new, "volume", "failover", "--yes", "--host", manager.host, "files")
 	s.waitForFiles(t, manager, "files.1", "in the standby", "/data/file")
 
 	s.docker(t, manager.host, "service", "scale", "--detach", "files=0")
-	s.waitForOutput(t, "", "sh", "-c", `"$0" volume import --host "$1" files <"$2"`, s.new, manager.host, storedExport)
+	s.waitForOutput(t, "", "sh", "-c", `"$0" volume import --yes --host "$1" files <"$2"`, s.new, manager.host, storedExport)
 	s.docker(t, manager.host, "service", "scale", "--detach", "files=1")
 	s.waitForFiles(t, manager, "files.1", "exported", "/data/file")
 }

@@ -101,7 +101,7 @@ func (s *swarm) restoreAtHome(t *testing.T, file, home string) {
 		s.docker(t, n.host, append([]string{"node", "rm", "--force"}, ids...)...)
 	}
 	if strings.Contains(s.skep(t, home, s.released, "version"), "0.1.0") { // its backups have no records
-		s.skep(t, home, s.new, "volume", "use", "--host", n.host, "db", home)
+		s.skep(t, home, s.new, "volume", "use", "--yes", "--host", n.host, "db", home)
 	}
 	s.docker(t, n.host, "service", "update", "--detach", "--no-resolve-image", "--secret-add", s.newSecret(t), "db")
 	s.waitForFiles(t, n, "db.1", "db.1\nsecret-1", "/data/owner", "/run/secrets/secret-1")

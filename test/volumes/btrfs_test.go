@@ -48,7 +48,7 @@ func TestBtrfs_takesOverTheDataOfAMachine(t *testing.T) {
 	s.moveToBtrfs(t, s.n2, filepath.Dir(project), file, etc)
 	s.waitForReason(t, "web", "skep volume use")
 	s.waitForEngine(t, s.n2)
-	s.shell(t, s.dir, strings.ReplaceAll(btrfsCommands(t, "skep volume use"), "/srv/shop", project))
+	s.shell(t, s.dir, "echo y | "+strings.ReplaceAll(btrfsCommands(t, "skep volume use"), "/srv/shop", project))
 	s.wantNote(t, "web.1", note)
 
 	db = s.running(t, "db.1")
@@ -80,7 +80,7 @@ func TestBtrfs_takesOverTheDataOfAMachine(t *testing.T) {
 	eventually(t, func() error { return contains(s.run(t, s.n2, "sh", "-c", snapshots, volumes), "none") })
 	s.powerOff(t, s.n3)
 	s.waitForReason(t, "guest", "skep volume failover")
-	s.skepVolume(t, "failover", "guest")
+	s.skepVolume(t, "failover", "--yes", "guest")
 	s.wantNote(t, "guest.1", note)
 
 	s.run(t, s.n2, "sh", "-c", `while fallocate -l 8M "$(mktemp -p "$0")"; do :; done`, volumes)

@@ -96,7 +96,7 @@ func TestFiles_reachTheHomeThroughAnyManager(t *testing.T) {
 	step(t, "other data is never replaced", func(t *testing.T) {
 		s.fill(t, s.n1, "found", note)
 		put(t, "found", s.n2, project(t, "one"), `"n1"`, `"Kept":["note"]`)
-		s.skepVolume(t, "give-up", "found")
+		s.skepVolume(t, "give-up", "--yes", "found")
 		put(t, "found", s.n1, project(t, "one"), "409", "n1 has an older copy")
 		put(t, "found", s.n3, project(t, "one"), `"Filled":true`)
 		s.waitForCopies(t, "found", "n3 current", "n1 given-up")

@@ -125,7 +125,7 @@ func (s *swarm) testLabeledDirectory(t *testing.T) {
 	s.waitForCopies(t, dir, "n2 current")
 	s.update(t, "uploads", "--replicas", "0")
 	s.run(t, s.n3, "sh", "-c", "echo copied >"+dir+"/note")
-	s.retrySkepVolume(t, "use", dir+"/", "n3") // until the manager knows that the task has stopped
+	s.retrySkepVolume(t, "use", "--yes", dir+"/", "n3") // until the manager knows that the task has stopped
 	s.update(t, "uploads", "--replicas", "1")
 	s.wantNote(t, "uploads.1", "copied")
 	s.waitForCopies(t, dir, "n3 current", "n2 given-up")
@@ -183,6 +183,6 @@ func TestRecover_asksTheNodes(t *testing.T) {
 	s.waitForNode(t, s.n1, "ready")
 	s.update(t, "db", "--replicas", "1")
 	s.waitForReason(t, "db", "which has data on", "n2", "n3")
-	s.skepVolume(t, "use", "db", "n3")
+	s.skepVolume(t, "use", "--yes", "db", "n3")
 	s.wantNote(t, "db.1", "newer")
 }

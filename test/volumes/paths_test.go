@@ -48,7 +48,7 @@ func TestPaths_areDataLikeVolumes(t *testing.T) {
 		must(t, contains(s.running(t, "db.1").Name, before.Name))
 	})
 	step(t, "moves delete only what a move has left", func(t *testing.T) {
-		s.skepVolume(t, "move", "--replace", inner, "n3")
+		s.skepVolume(t, "move", "--replace", "--yes", inner, "n3")
 		wantOn(t, s.n3)
 		s.shellOn(t, s.n3, `grep foreign $1.older-*/note`, outer)
 		s.skepVolume(t, "move", file, "n1")
@@ -67,7 +67,7 @@ func TestPaths_areDataLikeVolumes(t *testing.T) {
 		s.waitForStandby(t, file, s.n3, time.Now())
 		s.powerOff(t, s.n2)
 		s.waitForReason(t, "db", "skep volume failover")
-		s.skepVolume(t, "failover", inner)
+		s.skepVolume(t, "failover", "--yes", inner)
 		wantOn(t, s.n3)
 		s.waitForFile(t, "/db/note", "later")
 		s.shellOn(t, s.n3, `grep rows $1.older-*/db/note; grep keys $2.older-*`, outer, file)
@@ -78,11 +78,11 @@ func TestPaths_areDataLikeVolumes(t *testing.T) {
 		s.waitUntilStopped(t, "db.")
 		s.shellOn(t, s.n3, `echo broken | tee $1/note $2`, inner, file)
 		for _, name := range []string{file, outer} {
-			s.retrySkepVolume(t, "import", "-i", work+"/all.tar", name)
+			s.retrySkepVolume(t, "import", "--yes", "-i", work+"/all.tar", name)
 		}
-		out, _ := s.trySkepVolume("import", "-i", work+"/all.tar", inner)
+		out, _ := s.trySkepVolume("import", "--yes", "-i", work+"/all.tar", inner)
 		must(t, contains(out, "only as a part of "+outer))
-		s.skepVolume(t, "use", inner, "n3")
+		s.skepVolume(t, "use", "--yes", inner, "n3")
 		s.update(t, "db", "--replicas", "1")
 		wantOn(t, s.n3)
 	})
@@ -90,7 +90,7 @@ func TestPaths_areDataLikeVolumes(t *testing.T) {
 		s.run(t, s.n3, "rm", "-r", inner)
 		s.dockerAt(t, s.n3.Host(), "kill", s.running(t, "db.1").Name)
 		s.waitForReason(t, "db", "vanished from n3")
-		s.retrySkepVolume(t, "give-up", inner)
+		s.retrySkepVolume(t, "give-up", "--yes", inner)
 		s.waitForFile(t, "/acme", "keys")
 	})
 }

@@ -79,7 +79,7 @@ func testPlacement(t *testing.T, s *swarm) {
 		s.fill(t, s.n3, "twins", note)
 		s.create(t, "twins", "twins", notOnN2)
 		s.waitForReason(t, "twins", "n1", "n3", "skep volume use twins")
-		s.skepVolume(t, "use", "twins", "n3")
+		s.skepVolume(t, "use", "--yes", "twins", "n3")
 		s.wantNote(t, "twins.1", note)
 		s.waitForCopies(t, "twins", "n3 current", "n1 found")
 	})

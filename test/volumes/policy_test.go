@@ -93,7 +93,7 @@ func (s *swarm) testLimit(t *testing.T) {
 func (s *swarm) testLeaving(t *testing.T) {
 	s.createOn(t, s.n2, "cache", "cache", "--label", "skep.volume-policy=leave")
 	s.createOn(t, s.n2, "lost", "lost")
-	if out, err := s.trySkepVolume("give-up", "lost"); err == nil {
+	if out, err := s.trySkepVolume("give-up", "--yes", "lost"); err == nil {
 		t.Fatalf("a volume was given up while its task ran: %s", out)
 	}
 	old := s.running(t, "cache.1")
@@ -101,7 +101,7 @@ func (s *swarm) testLeaving(t *testing.T) {
 	s.waitForReplacement(t, "cache.1", old)
 	s.wantNote(t, "cache.1", "")
 	s.waitForReason(t, "lost", "waits for the volume lost on n2")
-	s.skepVolume(t, "give-up", "lost")
+	s.skepVolume(t, "give-up", "--yes", "lost")
 	s.wantNote(t, "lost.1", "")
 	s.wantGiveUpTraced(t, "lost", s.n2)
 	s.docker(t, "exec", "lost.1", "tiny", "write", "/data/note", "newer")
@@ -116,7 +116,7 @@ func (s *swarm) testLeaving(t *testing.T) {
 	// Nothing was deleted, so the user can go back.
 	s.docker(t, "service", "scale", "--detach", "lost=0")
 	s.waitUntilStopped(t, "lost.")
-	s.retrySkepVolume(t, "use", "lost", "n2") // until the manager knows that the task has stopped
+	s.retrySkepVolume(t, "use", "--yes", "lost", "n2") // until the manager knows that the task has stopped
 	s.docker(t, "service", "scale", "--detach", "lost=1")
 	s.wantNote(t, "lost.1", note)
 	s.docker(t, "service", "rm", "cache", "lost")
@@ -130,7 +130,7 @@ func (s *swarm) testNodeRemoval(t *testing.T) {
 	s.docker(t, "node", "rm", "n3")
 	s.waitForReason(t, "orphan", "on n3, which was removed", "skep volume give-up orphan")
 	s.wantListed(t, "on n3, which was removed")
-	s.skepVolume(t, "give-up", "orphan")
+	s.skepVolume(t, "give-up", "--yes", "orphan")
 	s.wantNote(t, "orphan.1", "")
 	s.wantGiveUpTraced(t, "orphan", s.n3)
 	s.docker(t, "exec", "orphan.1", "tiny", "write", "/data/note", "newer")
@@ -147,7 +147,7 @@ func (s *swarm) testNodeRemoval(t *testing.T) {
 	if out, err := s.trySkepVolume("move", "orphan", "n3"); err == nil {
 		t.Fatalf("a move has replaced data that exists nowhere else: %s", out)
 	}
-	s.skepVolume(t, "move", "--replace", "orphan", "n3")
+	s.skepVolume(t, "move", "--replace", "--yes", "orphan", "n3")
 	s.wantNote(t, "orphan.1", "newer")
 }
 

@@ -89,7 +89,7 @@ func (s *swarm) testContainersAtHome(t *testing.T) {
 	dir := t.TempDir() // all machines see it
 	must(t, os.WriteFile(dir+"/note", []byte(note), 0o600))
 	s.create(t, "bound", dir+",type=bind", "--replicas=0", "--label", "skep.volume-policy=wait")
-	s.skepVolume(t, "use", dir, s.n3.Name)
+	s.skepVolume(t, "use", "--yes", dir, s.n3.Name)
 	s.docker(t, "create", "--name", "follower", "-v", dir+"/:/data", image, "tiny")
 	s.n3.wantObjects(t, true, "/containers/follower/json")
 }
@@ -159,7 +159,7 @@ func (s *swarm) leaveRecord(t *testing.T, n *node, volume string) {
 	t.Helper()
 	s.docker(t, "volume", "create", n.Name+"/"+volume)
 	s.fill(t, n, volume, note)
-	s.skepVolume(t, "use", volume, n.Name)
+	s.skepVolume(t, "use", "--yes", volume, n.Name)
 	s.waitForCopies(t, volume, n.Name+" current")
 }
 

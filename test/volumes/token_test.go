@@ -98,7 +98,7 @@ func TestToken_tellsTheDataFromItsName(t *testing.T) {
 		s.dockerAt(t, s.n2.Host(), "volume", "create", "data")
 		s.update(t, "db", "--replicas", "1")
 		s.waitForReason(t, "db", "vanished from n2", "skep volume give-up data")
-		s.skepVolume(t, "use", "data", "n2")
+		s.skepVolume(t, "use", "--yes", "data", "n2")
 		s.wantOn(t, "db.1", s.n2)
 	})
 }

@@ -1,4 +1,4 @@
-// Package flagsyntax lets the commands accept flags as standalone Swarm does.
+// Package flagsyntax lets the commands accept flags as standalone Swarm does, and refuses empty names for all of them.
 package flagsyntax
 
 import (

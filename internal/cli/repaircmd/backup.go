@@ -74,8 +74,9 @@ of --create-key, and does nothing on a worker. skep-backup.timer runs this form.
 		"`FILE` with the backup key (default: $"+backupKeyEnv+", otherwise a new key)")
 	flags.IntVar(&f.keep, "keep", 0, "write the backup into a directory, and keep the last `N` there")
 	flags.BoolVar(&f.createKey, "create-key", false, "write a new key to FILE instead of a backup")
-	cmd.MarkFlagsMutuallyExclusive("create-key", "keep")
-	cmd.MarkFlagsMutuallyExclusive("create-key", "key-file")
+	for _, ofBackup := range []string{"keep", "key-file", "state-dir", "control-socket"} {
+		cmd.MarkFlagsMutuallyExclusive("create-key", ofBackup)
+	}
 	return cmd
 }
 

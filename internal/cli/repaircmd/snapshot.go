@@ -37,10 +37,10 @@ After a repair, this ends the fault about the damage. No snapshot can be saved w
 
 The services that write to its data must work on it. A failure is a fault until a test passes.`,
 	}, testSnapshots)
-	for _, ofStacks := range []*cobra.Command{create, newSnapshotListCommand(), newSnapshotRestoreCommand(), newSnapshotExportCommand(), test} {
-		cmd.AddCommand(command.WithStackFlag(ofStacks))
+	for _, ofStacks := range []*cobra.Command{create, newSnapshotListCommand(), test} {
+		cmd.AddCommand(new(command.ProjectFlags).WithStackArgument(ofStacks))
 	}
-	cmd.AddCommand(newSnapshotSetupCommand(), check, newSnapshotPruneCommand())
+	cmd.AddCommand(newSnapshotRestoreCommand(), newSnapshotExportCommand(), newSnapshotSetupCommand(), check, newSnapshotPruneCommand())
 	return cmd
 }
 

@@ -17,6 +17,7 @@ import (
 
 func newSnapshotExportCommand() *cobra.Command {
 	var request snapshot.ExportRequest
+	var flags command.ProjectFlags
 	cmd := command.WithClient(&cobra.Command{
 		Use: "export [flags] STACK|ID VOLUME [PATH...]", Short: "Write files of a snapshot as a tar archive", Args: cobra.MinimumNArgs(1),
 		Long: `Write files of a snapshot as a tar archive. That starts nothing, and needs no room on a node.
@@ -26,10 +27,11 @@ to its top. Without any, the archive has all of VOLUME, and skep volume import t
 In a project's directory, STACK may be left out before the name of one of its volumes.`,
 		Example: "  skep snapshot export shop media 2027/invoice.pdf | tar x",
 	}, func(cmd *cobra.Command, api *skepclient.Client, args []string) error {
-		project, _ := command.Project(cmd) // with a stack's name, the command needs no readable project
-		isVolume := slices.Contains(project.Volumes, args[0]) && args[0] != project.Name && !cmd.Flags().Changed("stack")
-		if isVolume {
-			args = append([]string{project.Name}, args...)
+		if !flags.IsGiven() {
+			project, _ := flags.Read(cmd) // with a stack's name, the command needs no readable project
+			if project.Volumes[args[0]] != "" && args[0] != project.Name {
+				args = append([]string{project.Name}, args...)
+			}
 		}
 		if len(args) < 2 {
 			return command.Usagef("give a stack or the ID of a snapshot, and a volume")
@@ -41,7 +43,7 @@ In a project's directory, STACK may be left out before the name of one of its vo
 	})
 	cmd.Flags().String("from", "", fromUsage)
 	cmd.Flags().StringVar(&request.Swarm, "swarm", "", swarmUsage)
-	return withCredentials(command.WithArchiveOutput(cmd))
+	return flags.WithStackArgument(withCredentials(command.WithArchiveOutput(cmd)))
 }
 
 func exportSnapshot(cmd *cobra.Command, api *skepclient.Client, request snapshot.ExportRequest) error {

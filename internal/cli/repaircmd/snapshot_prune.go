@@ -32,7 +32,7 @@ func newSnapshotPruneCommand() *cobra.Command {
 		Long: `Remove old snapshots, or all of a stack that is gone, and free their room.
 
 This runs restic on this machine, and needs no swarm. Use it where the managers may not delete.
-It shows its plan, and asks if it has a terminal. Credentials are given as for setup.`,
+It ` + command.LossHelp + `. Credentials are given as for setup.`,
 		Example: `  skep snapshot prune --keep within=30d,monthly=12 /srv/restic/skep
   skep snapshot prune --remove oldblog /srv/restic/skep`,
 		RunE: f.run,
@@ -45,17 +45,13 @@ It shows its plan, and asks if it has a terminal. Credentials are given as for s
 	return withCredentials(cmd)
 }
 
-func (f *snapshotPruneFlags) check(cmd *cobra.Command, address string) error {
+func (f *snapshotPruneFlags) check(cmd *cobra.Command) error {
 	if _, err := snapshot.KeepFlags(f.retention.Keep); err != nil {
 		return command.Usagef("%v", err)
 	}
 	switch {
-	case address == "":
-		return command.Usagef("the address of the repository is missing")
 	case !cmd.Flags().Changed("keep") && len(f.retention.Remove) == 0:
 		return command.Usagef("give --keep, such as within=30d,monthly=12, or --remove")
-	case cmd.Flags().Changed("swarm") && f.retention.Swarm == "": // an unset variable must not mean all swarms
-		return command.Usagef("--swarm needs the ID of a swarm")
 	case !restic.IsInstalled():
 		return errors.New("restic is not installed on this machine")
 	}
@@ -63,7 +59,7 @@ func (f *snapshotPruneFlags) check(cmd *cobra.Command, address string) error {
 }
 
 func (f *snapshotPruneFlags) run(cmd *cobra.Command, args []string) error {
-	if err := f.check(cmd, args[0]); err != nil {
+	if err := f.check(cmd); err != nil {
 		return err
 	}
 	repository, err := readRepository(cmd, args[0])
@@ -85,7 +81,7 @@ func (f *snapshotPruneFlags) run(cmd *cobra.Command, args []string) error {
 	if err := f.printPlan(out, c, plan); err != nil || f.dryRun {
 		return err
 	}
-	if err := command.Confirm(cmd, fmt.Sprintf("This deletes %s for good.", words.Count(len(plan.Expired), "snapshot"))); err != nil {
+	if err := command.ConfirmLoss(cmd, fmt.Sprintf("This deletes %s for good.", words.Count(len(plan.Expired), "snapshot"))); err != nil {
 		return err
 	}
 	if _, err := c.Ask(ctx, "unlock"); err != nil { // this removes only the locks of programs that have ended

@@ -83,7 +83,7 @@ func readRepository(cmd *cobra.Command, address string) (_ *restic.Repository, e
 	switch {
 	case keyFile != "" && kind != "sftp":
 		return nil, command.Usagef("--ssh-key needs a repository that begins with sftp:")
-	case address == "" && (passwordFile != "" || cmd.Flags().Changed("from")):
+	case address == "" && passwordFile != "":
 		return nil, command.Usagef("the address of the repository is missing")
 	case address == "":
 		return nil, nil

@@ -22,6 +22,7 @@ import (
 type snapshotRestoreFlags struct {
 	request snapshot.RestoreRequest
 	config  deploy.Config
+	project command.ProjectFlags
 }
 
 func newSnapshotRestoreCommand() *cobra.Command {
@@ -33,7 +34,7 @@ func newSnapshotRestoreCommand() *cobra.Command {
 Name a STACK to get the newest snapshot that this swarm has made of it, or give an ID from
 skep snapshot ls. On new machines, a name means the snapshot of the swarm that has one. In a project's directory, the default is its stack.
 
-The command shows its plan, and asks if it has a terminal. The data that it replaces stays
+The command ` + command.LossHelp + `. The data that it replaces stays
 on its node as an older copy.
 
 With --as, the original stays as it is. A deployed stack of that name gets only the data,
@@ -47,24 +48,22 @@ matched by the names in the Compose file. Any other name starts an isolated rehe
 	cmd.Flags().StringVar(&f.request.Node, "node", "", "the hostname or ID of the `NODE` that gets all data")
 	cmd.Flags().DurationVar(&f.config.Timeout, "timeout", 10*time.Minute, "how long to wait for the services, without the transfer")
 	command.AddPlanFlags(cmd)
-	return withCredentials(cmd)
+	return f.project.WithStackArgument(withCredentials(cmd))
 }
 
 func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, args []string) (err error) {
 	if !f.request.All && len(args) == 0 {
-		stack, err := command.ProjectStack(cmd)
+		project, err := f.project.Read(cmd)
 		if err != nil {
 			return err
 		}
-		args = strings.Fields(stack)
+		args = strings.Fields(project.Name)
 	}
 	switch {
 	case f.request.All == (len(args) > 0):
 		return command.Usagef("give either --all, or stacks or IDs that skep snapshot ls shows")
-	case cmd.Flags().Changed("as") && (f.request.As == "" || len(args) != 1): // an unset variable must not restore the original
-		return command.Usagef("--as needs a name, and one stack or ID")
-	case cmd.Flags().Changed("swarm") && f.request.Swarm == "":
-		return command.Usagef("--swarm needs the ID of a swarm")
+	case f.request.As != "" && len(args) != 1:
+		return command.Usagef("--as needs one stack or ID")
 	case f.config.Timeout <= 0:
 		return command.Usagef("--timeout must be more than 0")
 	}
@@ -92,7 +91,7 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 	if command.IsDryRun(cmd) {
 		return nil
 	}
-	if err := command.Confirm(cmd, fmt.Sprintf("This changes the swarm at %s.", api)); err != nil {
+	if err := command.ConfirmLoss(cmd, fmt.Sprintf("This changes the swarm at %s.", api)); err != nil {
 		return err
 	}
 	// Only IDs are sent: a name may stand for a newer snapshot by now.

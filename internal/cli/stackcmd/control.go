@@ -97,8 +97,11 @@ func newControlCommand(do func(context.Context, deploy.Config, deploy.Selection)
 }
 
 func describe(in deploy.Selection) string {
-	if len(in.Services) == 0 {
-		return "the stack " + in.Stack
+	switch {
+	case len(in.Services) > 0:
+		return strings.Join(in.Services, ", ")
+	case len(in.Except) > 0:
+		return fmt.Sprintf("the stack %s, except for %s of other profiles", in.Stack, strings.Join(in.Except, ", "))
 	}
-	return strings.Join(in.Services, ", ")
+	return "the stack " + in.Stack
 }

@@ -52,10 +52,6 @@ Without STACK, the stack has the name of the project.
 	}
 	f.addWithArgument(cmd)
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.project.EnvFiles, "env-file", nil, "`FILE` with variables (default: .env)")
-	flags.StringArrayVar(&f.project.Profiles, "profile", nil, "`NAME` of a profile to activate (default: $COMPOSE_PROFILES)")
-	flags.StringVar(&f.project.Directory, "project-directory", "",
-		"`DIRECTORY` to which paths are relative (default: that of the first file)")
 	flags.BoolVar(&f.config.Prune, "prune", false, "remove the stack's services, networks, secrets and configs that the files lack")
 	flags.StringSliceVar(&f.config.Only, "only", nil, "release only these `SERVICES`, such as web,worker; all others stay as they are")
 	flags.BoolVar(&f.config.Rollback, "rollback", false, "after a failure, roll back all services that this deploy has changed")
@@ -89,16 +85,12 @@ func (f *deployFlags) run(cmd *cobra.Command, args []string) error {
 	if err := f.check(); err != nil {
 		return err
 	}
-	if cmd.Flags().Changed("only") && len(f.config.Only) == 0 { // an unset variable must not release everything
-		return command.Usagef("--only needs the name of a service")
-	}
 	f.config.NameIsArgument = len(args) > 0
 	ctx, out := cmd.Context(), cmd.OutOrStdout()
 	// compose-go warns through this logger, such as of variables that are not set.
 	logrus.SetOutput(cmd.ErrOrStderr())
 	logrus.SetFormatter(composeWarnings{})
-	f.project.Environ, f.project.Stdin = os.Environ(), cmd.InOrStdin()
-	project, err := composefile.Load(ctx, f.project)
+	project, err := composefile.Load(ctx, f.project.Options(cmd))
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -38,7 +37,7 @@ only those services.
 The data stays on its nodes, and the next deploy finds it. But a stack that is gone has no standby, and gets no snapshots; skep stop
 keeps both.
 
-With --volumes, the command shows a plan, and asks if its input is a terminal. It then also deletes the stack's volumes and their
+With --volumes, the command ` + command.LossHelp + `. It then also deletes the stack's volumes and their
 older copies. It deletes no snapshot, no external volume, and no directory of the project.`,
 		Example: `  skep down
   skep down --volumes --dry-run
@@ -47,7 +46,7 @@ older copies. It deletes no snapshot, no external volume, and no directory of th
 	}
 	f.addTo(cmd)
 	cmd.Flags().BoolVarP(&f.withVolumes, "volumes", "v", false, "also delete the volumes of the stack, on all nodes")
-	addHabitFlag(cmd, "remove-orphans", "")
+	addHabitFlag(cmd, "remove-orphans", "to keep some services, name the others")
 	command.AddPlanFlags(cmd)
 	return cmd
 }
@@ -61,6 +60,9 @@ func (f *downFlags) run(cmd *cobra.Command, args []string) error {
 	in, err := selectForDown(c, args)
 	if err != nil {
 		return err
+	}
+	if len(in.Except) > 0 && f.withVolumes {
+		return command.Usagef("--volumes takes a whole stack, and the profiles leave out %s; add --profile '*'", words.List(in.Except))
 	}
 	if len(in.Services) > 0 && f.withVolumes {
 		return command.Usagef("--volumes takes a whole stack; to delete one volume, run docker volume rm")
@@ -93,15 +95,14 @@ func selectForDown(c *stackClient, args []string) (deploy.Selection, error) {
 	if strings.ContainsAny(c.stack, "/?#") { // it would lead to another route
 		return deploy.Selection{}, command.Usagef("%q is not the name of a stack", c.stack)
 	}
-	return deploy.Selection{Stack: c.stack}, nil
+	return c.activeServices(c.stack), nil
 }
 
 // externalNames returns what the project here declares as external, if it is that of a stack. Such an object has the stack's label
 // if a deployer has made it, or if it was not always external. Without readable files, only the swarm's own records protect it.
 func (f *downFlags) externalNames(cmd *cobra.Command, stack string) []string {
 	logrus.SetOutput(io.Discard) // compose-go warns of variables that are not set
-	options := f.project
-	options.Environ = os.Environ()
+	options := f.project.Options(cmd)
 	options.Stdin = strings.NewReader("")
 	options.Profiles = []string{"*"}
 	project, err := composefile.Load(cmd.Context(), options)
@@ -113,7 +114,7 @@ func (f *downFlags) externalNames(cmd *cobra.Command, stack string) []string {
 
 // listData returns the data of a whole stack, or nothing. Only --volumes needs managers that can tell.
 func (f *downFlags) listData(cmd *cobra.Command, c *stackClient, in deploy.Selection, external []string) (*volumestatus.StackData, error) {
-	if len(in.Services) > 0 {
+	if !in.IsWhole() {
 		return nil, nil
 	}
 	data, err := c.StackData(cmd.Context(), in.Stack)
@@ -171,11 +172,11 @@ func (f *downFlags) showPlan(cmd *cobra.Command, c *stackClient, in deploy.Selec
 	}
 	switch {
 	case !f.withVolumes || len(volumesToDelete(data)) == 0:
-		return command.Confirm(cmd, "No volume is deleted.")
+		return command.ConfirmLoss(cmd, "No volume is deleted.")
 	case data.HasSnapshot:
-		return command.Confirm(cmd, "The snapshots stay. All that was written since the last one is lost.")
+		return command.ConfirmLoss(cmd, "The snapshots stay. All that was written since the last one is lost.")
 	}
-	return command.Confirm(cmd, "The swarm knows of no snapshot of this stack. The data cannot be brought back without one.")
+	return command.ConfirmLoss(cmd, "The swarm knows of no snapshot of this stack. The data cannot be brought back without one.")
 }
 
 func (f *downFlags) printResult(out io.Writer, in deploy.Selection, wasDeployed bool, data *volumestatus.StackData) error {

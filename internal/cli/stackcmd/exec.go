@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
-	"github.com/skep/skep/internal/cli/runclient"
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -52,6 +51,9 @@ func (f *execFlags) run(cmd *cobra.Command, args []string) (code int, _ error) {
 	if len(args) < 2 || len(withoutDashes(args[1:])) == 0 {
 		return 0, command.Usagef("give a service and a command")
 	}
+	if cmd.Flags().Changed("index") && f.index < 1 {
+		return 0, command.Usagef("--index needs the number of a replica, which begins at 1")
+	}
 	api, err := f.connect(cmd)
 	if err != nil {
 		return 0, err
@@ -65,9 +67,9 @@ func (f *execFlags) run(cmd *cobra.Command, args []string) (code int, _ error) {
 	if err != nil {
 		return 0, err
 	}
-	c := runclient.Client{Docker: api.Client, In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr()}
+	c, hasTTY := f.streams(cmd, api.Client)
 	options := client.ExecCreateOptions{
-		Cmd: withoutDashes(args[1:]), Env: f.environment(), User: f.user, WorkingDir: f.workingDir, TTY: !f.noTTY && !f.detach && c.HasTerminal(),
+		Cmd: withoutDashes(args[1:]), Env: f.environment(), User: f.user, WorkingDir: f.workingDir, TTY: hasTTY && !f.detach,
 	}
 	if f.detach {
 		return 0, c.ExecDetached(cmd.Context(), containerOf(service, task), options)

@@ -87,20 +87,42 @@ func (f *logsFlags) run(cmd *cobra.Command, args []string) error {
 func (c *stackClient) selectLogs(names []string) (query skepclient.LogsOptions, _ error) {
 	if len(names) == 0 {
 		name, err := c.stackName(nil)
-		return skepclient.LogsOptions{Stacks: []string{name}}, err
+		if err != nil {
+			return query, err
+		}
+		err = c.addLogsOfStack(&query, name)
+		return query, err
 	}
 	for _, name := range names {
 		service, err := c.service(name)
 		switch {
 		case err == nil:
 			query.Services = append(query.Services, service.Spec.Name)
-		case slices.Contains(c.stackNames(), name):
-			query.Stacks = append(query.Stacks, name)
-		default:
+		case c.isStack(name):
+			err = c.addLogsOfStack(&query, name)
+		}
+		if err != nil {
 			return query, err
 		}
 	}
 	return query, nil
+}
+
+// addLogsOfStack adds a stack to a query, or only its services of the active profiles.
+func (c *stackClient) addLogsOfStack(query *skepclient.LogsOptions, name string) error {
+	in := c.activeServices(name)
+	if in.IsWhole() {
+		query.Stacks = append(query.Stacks, name)
+		return nil
+	}
+	services := c.servicesOf(in)
+	if len(services) == 0 {
+		return fmt.Errorf("the stack %s has no service of the active profiles; choose another --profile", name)
+	}
+	for _, s := range services {
+		query.Services = append(query.Services, s.Spec.Name)
+	}
+	return nil
 }
 
 // parseSince returns a time in RFC 3339, or "" for an empty text. Like docker, it reads a time without a zone as local.

@@ -9,7 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
+	"github.com/skep/skep/internal/cli/runclient"
 	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
 )
 
@@ -17,7 +19,8 @@ import (
 type processFlags struct {
 	env              []string
 	user, workingDir string
-	noTTY            bool
+	noTTY, allowsTTY bool
+	isInteractive    bool
 }
 
 // addProcessFlags adds the flags, and lets the command end with the exit status that run returns.
@@ -39,14 +42,20 @@ func (f *processFlags) addProcessFlags(cmd *cobra.Command, run func(*cobra.Comma
 	flags.StringVarP(&f.user, "user", "u", "", "`ACCOUNT` in the container, as a name or an ID")
 	flags.StringVarP(&f.workingDir, "workdir", "w", "", "working `DIRECTORY` of the command")
 	flags.BoolVarP(&f.noTTY, "no-tty", "T", false, "use pipes, even if input and output are a terminal")
-	addHabitFlag(cmd, "interactive", "i")
-	addHabitFlag(cmd, "tty", "t")
+	flags.BoolVarP(&f.isInteractive, "interactive", "i", true, "pass the input on to the command")
+	flags.BoolVarP(&f.allowsTTY, "tty", "t", true, "false is the same as --no-tty")
+	for _, name := range []string{"interactive", "tty"} {
+		_ = flags.MarkHidden(name) // fails only for an unknown flag
+	}
 }
 
-// addHabitFlag adds a flag that users of docker type by habit. It describes what the command does anyway.
-func addHabitFlag(cmd *cobra.Command, name, letter string) {
-	cmd.Flags().BoolP(name, letter, true, "has no effect")
-	_ = cmd.Flags().MarkHidden(name) // fails only for an unknown flag
+// streams returns a client with the streams of the process, and reports whether the process gets a terminal.
+func (f *processFlags) streams(cmd *cobra.Command, api *skepclient.Client) (c runclient.Client, hasTTY bool) {
+	c = runclient.Client{Docker: api, In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr()}
+	if !f.isInteractive {
+		c.In = strings.NewReader("")
+	}
+	return c, f.allowsTTY && !f.noTTY && c.HasTerminal()
 }
 
 // runFailure prints an error, and ends the program with code, or else with oneoff.ExitFailure.

@@ -5,7 +5,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
-	"github.com/skep/skep/internal/cli/runclient"
+	"github.com/skep/skep/internal/cli/flagsyntax"
 	"github.com/skep/skep/internal/swarm/model/oneoff"
 )
 
@@ -40,7 +40,8 @@ be executed, and 127 if it was not found. Flags after SERVICE belong to the comm
 	f.add(cmd)
 	f.addProcessFlags(cmd, f.run)
 	cmd.Flags().StringVar(&f.entrypoint, "entrypoint", "", "`COMMAND` that replaces the entrypoint; \"\" for none")
-	addHabitFlag(cmd, "rm", "")
+	flagsyntax.AllowEmpty(cmd, "entrypoint")
+	addHabitFlag(cmd, "rm", "for a container that stays, use docker run")
 	return cmd
 }
 
@@ -60,10 +61,8 @@ func (f *runFlags) run(cmd *cobra.Command, args []string) (code int, err error) 
 	if err != nil {
 		return 0, err
 	}
-	c := runclient.Client{
-		Docker: api.Client, In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(),
-	}
-	f.request.Tty = !f.noTTY && c.HasTerminal()
+	c, hasTTY := f.streams(cmd, api.Client)
+	f.request.Tty = hasTTY
 	return c.Run(cmd.Context(), service.Spec.Name, f.request)
 }
 

@@ -16,7 +16,6 @@ import (
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/deploy"
-	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
@@ -33,40 +32,15 @@ the Compose file. Full names such as shop_web work everywhere.
 ` + command.APIHelp
 
 // stackFlags name the Docker API and the stack that a command works with.
-//
-// --stack, --project-name and the argument STACK all give the stack's name, and must agree. Without them, the stack has
-// the name of the project that --file or the current directory has.
-type stackFlags struct{ project composefile.Options }
+type stackFlags struct{ project command.ProjectFlags }
 
 // add adds the flags. Call it after the command has added its own, because -f may be one of those.
 func (f *stackFlags) add(cmd *cobra.Command) {
 	command.AddAPIFlags(cmd)
-	flags := cmd.Flags()
-	letter := "f"
-	if flags.ShorthandLookup(letter) != nil {
-		letter = ""
-	}
-	flags.StringArrayVarP(&f.project.Files, "file", letter, nil, "Compose `FILE` of the project, or - for the input; "+
-		"later ones override (default: $COMPOSE_FILE, then compose.yaml and its override)")
-	flags.Var(nameValue{&f.project.Name}, "stack", "`NAME` of the stack (default: that of the project)")
-	flags.VarP(nameValue{&f.project.Name}, "project-name", "p", "same as --stack `NAME`")
+	f.project.AddWithStack(cmd, "`NAME` of the stack (default: that of the project)")
 	for _, name := range []string{"stack", "project-name"} {
 		_ = cmd.RegisterFlagCompletionFunc(name, f.complete((*stackClient).stackNames)) // fails only for an unknown flag
 	}
-}
-
-// nameValue is the pflag.Value of a stack's name. It refuses a second name that differs from the first.
-type nameValue struct{ name *string }
-
-func (v nameValue) String() string { return *v.name }
-func (v nameValue) Type() string   { return "string" }
-
-func (v nameValue) Set(name string) error {
-	*v.name = cmp.Or(*v.name, name)
-	if name != "" && name != *v.name {
-		return fmt.Errorf("the stack is named both %s and %s: give one name", *v.name, name)
-	}
-	return nil
 }
 
 // addWithArgument is like add, for a command with the optional argument STACK.
@@ -74,7 +48,10 @@ func (f *stackFlags) addWithArgument(cmd *cobra.Command) {
 	f.add(cmd)
 	cmd.ValidArgsFunction = f.completeFirst((*stackClient).stackNames)
 	cmd.Args = cobra.MatchAll(cobra.MaximumNArgs(1), func(_ *cobra.Command, args []string) error {
-		return nameValue{&f.project.Name}.Set(strings.Join(args, ""))
+		if len(args) == 0 {
+			return nil
+		}
+		return f.project.SetName(args[0])
 	})
 }
 
@@ -84,9 +61,11 @@ type stackClient struct {
 	// stack is empty outside of a project, and if projectErr says why its name is unknown.
 	stack      string
 	projectErr error
-	isNamed    bool              // the command line has chosen the stack
-	profiles   map[string]string // see composefile.Outline
-	services   []swarm.Service
+	isNamed    bool // the command line has chosen the stack
+	// profiles and inactive are those of composefile.Outline.
+	profiles map[string][]string
+	inactive []string
+	services []swarm.Service
 }
 
 // connect returns a client. The caller closes it.
@@ -101,29 +80,14 @@ func (f *stackFlags) connect(cmd *cobra.Command) (*stackClient, error) {
 	if err != nil {
 		return nil, errors.Join(err, api.Close())
 	}
-	c := &stackClient{Client: api, stack: f.project.Name, services: list.Items}
-	hasFiles := len(f.project.Files) > 0
-	c.isNamed = c.stack != "" || hasFiles
-	if c.stack == "" || hasFiles {
-		project, err := f.readOutline(ctx, cmd)
-		if err != nil && hasFiles {
-			return nil, errors.Join(err, api.Close())
-		}
-		c.stack = project.Name
-		c.profiles = project.Profiles
-		c.projectErr = err
+	project, err := f.project.Read(cmd)
+	if err != nil && f.project.IsGiven() {
+		return nil, errors.Join(err, api.Close())
 	}
-	if errors.Is(c.projectErr, composefile.ErrNoProject) {
-		c.stack = os.Getenv("COMPOSE_PROJECT_NAME")
-		c.projectErr = nil
-	}
-	return c, nil
-}
-
-func (f *stackFlags) readOutline(ctx context.Context, cmd *cobra.Command) (composefile.Outline, error) {
-	f.project.Environ = os.Environ()
-	f.project.Stdin = cmd.InOrStdin()
-	return composefile.ReadOutline(ctx, f.project)
+	return &stackClient{
+		Client: api, stack: project.Name, projectErr: err, isNamed: f.project.IsGiven(),
+		profiles: project.Profiles, inactive: project.Inactive, services: list.Items,
+	}, nil
 }
 
 // selection returns the services of one stack that names stand for. A name means a service if there is one, and otherwise a
@@ -131,14 +95,13 @@ func (f *stackFlags) readOutline(ctx context.Context, cmd *cobra.Command) (compo
 func (c *stackClient) selection(names []string) (deploy.Selection, error) {
 	if len(names) == 0 {
 		name, err := c.stackName(nil)
-		return deploy.Selection{Stack: name}, err
+		return c.activeServices(name), err
 	}
 	var in deploy.Selection
 	for _, name := range names {
 		service, err := c.service(name)
-		isStack := len(names) == 1 && slices.Contains(c.stackNames(), name) && (!c.isNamed || name == c.stack)
-		if err != nil && isStack {
-			return deploy.Selection{Stack: name}, nil
+		if err != nil && len(names) == 1 && c.isStack(name) {
+			return c.activeServices(name), nil
 		}
 		if err != nil {
 			return in, err
@@ -147,13 +110,29 @@ func (c *stackClient) selection(names []string) (deploy.Selection, error) {
 		switch {
 		case own == "":
 			return in, fmt.Errorf("service %s is in no stack; use docker service for it", name)
-		case c.isNamed && own != c.stack, in.Stack != "" && own != in.Stack:
+		case in.Stack != "" && own != in.Stack:
 			return in, fmt.Errorf("service %s is in the stack %s, and the command works with one stack at a time", name, own)
 		}
 		in.Stack = own
 		in.Services = append(in.Services, service.Spec.Name)
 	}
 	return in, nil
+}
+
+// isStack reports whether an argument may mean a whole stack. It cannot mean another one than the flags have chosen.
+func (c *stackClient) isStack(name string) bool {
+	return slices.Contains(c.stackNames(), name) && (!c.isNamed || name == c.stack)
+}
+
+// activeServices selects a stack. If that is the project's, it leaves out the services that the active profiles do not have.
+func (c *stackClient) activeServices(name string) deploy.Selection {
+	in := deploy.Selection{Stack: name}
+	for _, s := range c.servicesOf(in) {
+		if name == c.stack && slices.Contains(c.inactive, strings.TrimPrefix(s.Spec.Name, name+"_")) {
+			in.Except = append(in.Except, s.Spec.Name)
+		}
+	}
+	return in
 }
 
 // stackName returns the stack that args name, or else that of the command. The stack must have a service.
@@ -182,24 +161,35 @@ func (c *stackClient) service(name string) (swarm.Service, error) {
 	}
 	for _, full := range []string{stack.ServiceName(c.stack, name), name} {
 		if i := slices.IndexFunc(c.services, func(s swarm.Service) bool { return s.Spec.Name == full }); i >= 0 {
-			var err error
-			if c.isNamed { // with a misspelled stack, a short name must not select a service outside of all stacks
-				_, err = c.stackName(nil)
-			}
-			return c.services[i], err
+			return c.services[i], c.checkInStack(c.services[i])
 		}
-		if profile := c.profiles[name]; profile != "" {
+		profiles, isOfProject := c.profiles[name]
+		if len(profiles) > 0 {
 			return swarm.Service{}, fmt.Errorf("service %s has the profile %s, and is not deployed at %s: run skep deploy "+
-				"--profile %[2]s first; with scale: 0 in the file, it runs only for skep run", name, profile, c.Endpoint)
+				"--profile %[2]s first; with scale: 0 in the file, it runs only for skep run", name, profiles[0], c.Endpoint)
+		}
+		if isOfProject { // another service with this full name is not meant
+			return swarm.Service{}, fmt.Errorf("there is no service %s in the stack %s at %s; run skep deploy", name, c.stack, c.Endpoint)
 		}
 	}
 	return swarm.Service{}, fmt.Errorf("there is no service %s at %s%s", name, c.Endpoint, choices(c.serviceNames()))
 }
 
+// checkInStack refuses a service outside of the stack that the command line has chosen.
+func (c *stackClient) checkInStack(s swarm.Service) error {
+	if !c.isNamed || s.Spec.Labels[stack.Label] == c.stack {
+		return nil
+	}
+	if _, err := c.stackName(nil); err != nil {
+		return err
+	}
+	return fmt.Errorf("service %s is not in the stack %s, which the flags select", s.Spec.Name, c.stack)
+}
+
 // servicesOf returns the selected services, sorted by name. It leaves out the jobs of skep run.
 func (c *stackClient) servicesOf(in deploy.Selection) []swarm.Service {
 	selected := slices.DeleteFunc(slices.Clone(c.services), func(s swarm.Service) bool {
-		isNamed := len(in.Services) == 0 || slices.Contains(in.Services, s.Spec.Name)
+		isNamed := (len(in.Services) == 0 || slices.Contains(in.Services, s.Spec.Name)) && !slices.Contains(in.Except, s.Spec.Name)
 		return s.Spec.Labels[stack.Label] != in.Stack || !isNamed || s.Spec.Labels[skeplabel.OneOff] != ""
 	})
 	slices.SortFunc(selected, func(a, b swarm.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })

@@ -52,13 +52,9 @@ The exit status is 1 if the swarm has a fault, as for skep doctor. A protection 
 func runStatus(cmd *cobra.Command, f *stackFlags) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), statusTimeout)
 	defer cancel()
-	name := f.project.Name
-	if len(f.project.Files) > 0 {
-		project, err := f.readOutline(ctx, cmd)
-		if err != nil {
-			return err
-		}
-		name = project.Name
+	name, err := f.project.Stack(cmd)
+	if err != nil {
+		return err
 	}
 	api, err := command.Connect(cmd, os.Getenv)
 	if err != nil {

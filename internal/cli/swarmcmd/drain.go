@@ -56,7 +56,9 @@ A reboot needs no drain.`,
 	flags.DurationVar(&timeout, "timeout", 30*time.Minute, "`DURATION` after which the command fails")
 	flags.BoolVar(&shutdown, "shutdown", false,
 		"for init systems, without NODE: end all tasks of the node at --host until its skep restarts")
-	cmd.MarkFlagsMutuallyExclusive("dry-run", "shutdown")
+	for _, ofDrain := range []string{"dry-run", "keep-data", "force"} {
+		cmd.MarkFlagsMutuallyExclusive(ofDrain, "shutdown")
+	}
 	return cmd
 }
 
@@ -108,10 +110,10 @@ func (d *nodeDrain) begin(ctx context.Context) (id string, err error) {
 	if problems := d.problems(status.Risks, status.Immovable); problems != "" {
 		return "", fmt.Errorf("cannot drain %s, and nothing was changed:%s", d.name, problems)
 	}
+	if len(status.Risks) > 0 {
+		fmt.Fprintf(d.out, "--force accepts:%s\n", bullets(status.Risks))
+	}
 	if d.dryRun {
-		if len(status.Risks) > 0 {
-			fmt.Fprintf(d.out, "--force accepts:%s\n", bullets(status.Risks))
-		}
 		_, err := fmt.Fprintf(d.out, "%s can be drained. Nothing was changed.\n", d.name)
 		return n.ID, err
 	}

@@ -93,7 +93,7 @@ func newReceiverCommand(verb, short string, do func(*cobra.Command, *skepclient.
 	return command.WithClient(&cobra.Command{
 		Use: verb + " [flags] NAME", Short: short, Long: short + ".", Example: "  skep notify " + verb + " mail", Args: cobra.ExactArgs(1),
 	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
-		if args[0] == "" || strings.ContainsAny(args[0], "/:.") { // a URL in the path would get into the audit log
+		if strings.ContainsAny(args[0], "/:.") { // a URL in the path would get into the audit log
 			return command.Usagef("give a name that skep notify ls shows")
 		}
 		return do(cmd, manager, args[0])

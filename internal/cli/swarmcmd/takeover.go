@@ -35,14 +35,20 @@ to go on, or run it with --back to return to Docker's managers.
 
 The tasks remain on Docker's engines, which are workers from then on. With --tasks, which
 you run on one machine, each task is replaced by one on a node of skep,
-and the engines leave the swarm. There is no way back from that, so the command shows its
-plan and asks before it begins. With --yes, or without a terminal, it does not ask.`,
+and the engines leave the swarm. There is no way back from that, so the command
+` + command.LossHelp + ".",
 		Example: `  skep takeover --dry-run
   skep takeover
   skep takeover --back
   skep takeover --tasks`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !moveTasks && (cmd.Flags().Changed("at-once") || cmd.Flags().Changed("first")) {
+				return command.Usagef("--at-once and --first need --tasks")
+			}
+			if tokenFile != "" && len(t.Remotes) == 0 {
+				return command.Usagef("--token-file needs the address of a manager: set it with --join")
+			}
 			var err error
 			if t.Token, err = command.Secret("--token", "", tokenFile, os.Getenv("SKEP_JOIN_TOKEN")); err != nil {
 				return err
@@ -86,7 +92,9 @@ plan and asks before it begins. With --yes, or without a terminal, it does not a
 	flags.StringArrayVar(&t.Remotes, "join", nil, "`ADDRESS` of a manager, if this machine's engine is none; can be repeated")
 	flags.StringVar(&tokenFile, "token-file", "", "`FILE` with the join token for managers, if this machine's engine is none (default: $SKEP_JOIN_TOKEN)")
 	command.AddYesFlag(cmd)
-	cmd.MarkFlagsMutuallyExclusive("back", "tasks")
+	for _, ofManagers := range []string{"back", "managers", "port", "other-port", "join"} {
+		cmd.MarkFlagsMutuallyExclusive(ofManagers, "tasks")
+	}
 	return cmd
 }
 
@@ -114,7 +122,7 @@ func runMove(cmd *cobra.Command, host string, o tasks.Options, dryRun bool) erro
 		return err
 	}
 	if preview.Final {
-		if err := command.Confirm(cmd, finalWarning); err != nil {
+		if err := command.ConfirmLoss(cmd, finalWarning); err != nil {
 			return err
 		}
 	}

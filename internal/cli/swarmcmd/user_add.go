@@ -47,7 +47,7 @@ grant. The former file then stops working.`,
   skep user add ana --role viewer --uid ana`,
 		Args: cobra.ExactArgs(1),
 	}, func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
-		req, err := f.request(args[0], cmd.Flags().Changed)
+		req, err := f.request(args[0])
 		if err != nil {
 			return err
 		}
@@ -77,8 +77,7 @@ grant. The former file then stops working.`,
 }
 
 // request validates the flags. The manager checks the grant.
-func (f *userAddFlags) request(name string, isGiven func(flag string) bool) (*users.AddRequest, error) {
-	hasUID := isGiven("uid")
+func (f *userAddFlags) request(name string) (*users.AddRequest, error) {
 	req := &users.AddRequest{
 		User:    access.User{Name: name, Role: access.Role(f.role), Stacks: f.stacks, Networks: f.networks, ProjectMounts: f.projectMounts},
 		Replace: f.replace, Address: f.address, Account: f.uid,
@@ -86,13 +85,7 @@ func (f *userAddFlags) request(name string, isGiven func(flag string) bool) (*us
 	switch {
 	case f.role == "":
 		return nil, command.Usagef("--role is required: viewer, deployer or admin")
-	case isGiven("stack") && len(f.stacks) == 0: // as from an unset variable; the default would grant more
-		return nil, command.Usagef("--stack needs the name of a stack")
-	case isGiven("expires") && f.expires == "":
-		return nil, command.Usagef("--expires needs a duration, such as 12h or 30d")
-	case hasUID && f.uid == "":
-		return nil, command.Usagef("--uid needs the number or name of an account")
-	case hasUID && (f.output != "" || f.address != ""):
+	case f.uid != "" && (f.output != "" || f.address != ""):
 		return nil, command.Usagef("--output and --address are for certificates: a user with --uid needs no file")
 	}
 	for _, text := range f.ports {

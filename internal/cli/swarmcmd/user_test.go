@@ -59,9 +59,6 @@ func TestUserAdd_refusesInvalidFlags(t *testing.T) {
 		"ci --role viewer --expires 0s":     "--expires",
 		"ci --role viewer --expires 65535d": "--expires",
 		"ci --role deployer --ports 9-8":    "--ports",
-		"ci --role viewer --stack=":         "--stack needs",
-		"ci --role viewer --expires=":       "--expires needs",
-		"ci --role viewer --uid=":           "--uid needs",
 		"ci --role viewer --uid 5 -o x":     "needs no file",
 	} {
 		cmd := newUserAddCommand()

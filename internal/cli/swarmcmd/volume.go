@@ -22,16 +22,16 @@ func newVolumeCommand() *cobra.Command {
 	return cmd
 }
 
-// withPlan adds the flags and the help of a command that loses writes.
-func withPlan(cmd *cobra.Command) *cobra.Command {
-	cmd.Long += "\n\nIn a terminal, the command shows what would be lost, and asks. In a project's directory, a volume may have its name " +
-		"in the Compose file."
+// withPlan adds the flags and the help of a command that loses writes. subject begins the sentence about its plan.
+func withPlan(subject string, cmd *cobra.Command) *cobra.Command {
+	cmd.Long += "\n\n" + subject + " " + command.LossHelp + ". In a project's directory, a volume may have its name in the Compose file."
 	command.AddPlanFlags(cmd)
 	return cmd
 }
 
 func newVolumeUseCommand() *cobra.Command {
-	return command.WithClient(withPlan(&cobra.Command{
+	var f volumeFlags
+	return command.WithClient(withPlan("The command", f.withProject(&cobra.Command{
 		Use:   "use [flags] VOLUME NODE [OLDER_COPY]",
 		Short: "Make the copy of a volume on a node the current one",
 		Long: `Make the copy of a volume on a node the current one.
@@ -49,8 +49,8 @@ VOLUME may be the absolute path of a directory.`,
   skep volume use /srv/uploads n2
   skep volume use shop_db n2 shop_db.older-20270104-031500`,
 		Args: cobra.MatchAll(cobra.RangeArgs(2, 3), func(cmd *cobra.Command, args []string) error { return allVolumes(cmd, args[:1]) }),
-	}), func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
-		if err := expandNames(cmd, manager, args[:1]); err != nil {
+	})), func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+		if err := f.expandNames(cmd, manager, args[:1]); err != nil {
 			return err
 		}
 		older := strings.TrimPrefix(strings.Join(args[2:], ""), args[1]+"/")
@@ -98,7 +98,8 @@ func useVolume(ctx context.Context, manager *skepclient.Client, name, node strin
 }
 
 func newVolumeGiveUpCommand() *cobra.Command {
-	return command.WithClient(withPlan(&cobra.Command{
+	var f volumeFlags
+	return command.WithClient(withPlan("The command", f.withProject(&cobra.Command{
 		Use:   "give-up [flags] VOLUME...",
 		Short: "Let a service start without the data of a volume",
 		Long: `Let a service start without the data of a volume.
@@ -112,8 +113,8 @@ VOLUME may be the absolute path of a directory. Its next task needs a node on wh
 directory is empty.`,
 		Example: `  skep volume give-up shop_db`,
 		Args:    cobra.MatchAll(cobra.MinimumNArgs(1), allVolumes),
-	}), func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
-		if err := expandNames(cmd, manager, args); err != nil {
+	})), func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
+		if err := f.expandNames(cmd, manager, args); err != nil {
 			return err
 		}
 		plan := dataPlan{names: args, describe: describeGiveUp}
@@ -134,7 +135,7 @@ directory is empty.`,
 // allVolumes checks that all arguments can be names of volumes. Other names would lead to another route.
 func allVolumes(_ *cobra.Command, args []string) error {
 	for _, name := range args {
-		if name == "" || strings.Index(name, "/") > 0 {
+		if strings.Index(name, "/") > 0 {
 			return command.Usagef("%q is not the name of a volume: give the name without a node, or the absolute path of a "+
 				"directory, as skep volume ls shows it", name)
 		}

@@ -22,7 +22,8 @@ import (
 )
 
 func newVolumeExportCommand() *cobra.Command {
-	var node, stack string
+	var f volumeFlags
+	var node string
 	cmd := command.WithClient(&cobra.Command{
 		Use:   "export [flags] VOLUME...",
 		Short: "Write a consistent copy of a volume as a tar archive",
@@ -49,22 +50,22 @@ If the export breaks off, the exit status is 1, and an existing --output stays a
 		if err := allVolumes(cmd, names); err != nil {
 			return err
 		}
-		if err := expandNames(cmd, manager, names); err != nil {
+		if err := f.expandNames(cmd, manager, names); err != nil {
 			return err
 		}
 		output, err := command.ArchiveOutputOf(cmd)
 		if err != nil {
 			return err
 		}
-		if stack != "" {
-			if names, err = namesToExport(cmd.Context(), manager, stack, cmd.ErrOrStderr()); err != nil {
+		if f.stack != "" {
+			if names, err = namesToExport(cmd.Context(), manager, f.stack, cmd.ErrOrStderr()); err != nil {
 				return err
 			}
 		}
 		return exportTar(cmd, manager, names, node, output)
 	})
 	cmd.Flags().StringVar(&node, "node", "", "export the copies on this `NODE` instead of the current ones")
-	return withStack(command.WithArchiveOutput(cmd), &stack)
+	return f.withStack(command.WithArchiveOutput(cmd))
 }
 
 func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, node string, output command.ArchiveOutput) error {
@@ -100,8 +101,9 @@ func exportTar(cmd *cobra.Command, manager *skepclient.Client, names []string, n
 }
 
 func newVolumeImportCommand() *cobra.Command {
-	var input, node, stack string
-	cmd := command.WithClient(withPlan(&cobra.Command{
+	var f volumeFlags
+	var input, node string
+	cmd := command.WithClient(withPlan("The command", &cobra.Command{
 		Use:   "import [flags] VOLUME",
 		Short: "Replace the data of a volume by a tar archive",
 		Long: `Replace the data of a volume by a tar archive.
@@ -118,29 +120,31 @@ one node. Deploy the stack first. The export may be of another stack: data is ma
 its name in the Compose file, or else by the service and the path that mount it.`,
 		Example: `  skep volume import -i shop_data.tar shop_data
   skep volume import --stack shop -i shop.tar
-  restic dump latest shop_data.tar | skep volume import shop_data`,
+  restic dump latest shop_data.tar | skep volume import --yes shop_data`,
 		Args: volumeFirst(1),
 	}), func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
-		if err := expandNames(cmd, manager, args); err != nil {
+		if err := f.expandNames(cmd, manager, args); err != nil {
 			return err
 		}
 		in := cmd.InOrStdin()
 		if input != "" && input != "-" {
-			f, err := os.Open(input)
+			file, err := os.Open(input)
 			if err != nil {
 				return err
 			}
-			defer f.Close()
-			in = f
+			defer file.Close()
+			in = file
+		} else {
+			cmd.SetIn(strings.NewReader("")) // no part of the archive is an answer
 		}
 		if screen.IsTerminal(in) {
 			return errors.New("the archive would come from the terminal: redirect it, or use --input")
 		}
-		return importTar(cmd, manager, stack, args, node, in)
+		return importTar(cmd, manager, f.stack, args, node, in)
 	})
 	cmd.Flags().StringVarP(&input, "input", "i", "", "read this `FILE` instead of the standard input")
 	cmd.Flags().StringVar(&node, "node", "", "the hostname or ID of the `NODE` that becomes the home")
-	return withStack(cmd, &stack)
+	return f.withStack(cmd)
 }
 
 // importTar imports the data of a stack, or without a stack the one volume in args.
@@ -189,8 +193,8 @@ func printImported(progress *volumetext.Progress, name string, result volumestat
 }
 
 func newVolumeFailoverCommand() *cobra.Command {
-	var stack string
-	cmd := command.WithClient(withPlan(&cobra.Command{
+	var f volumeFlags
+	cmd := command.WithClient(withPlan("The command", &cobra.Command{
 		Use:   "failover [flags] VOLUME",
 		Short: "Continue from the standby of a volume",
 		Long: `Continue from the standby of a volume.
@@ -206,9 +210,10 @@ If none is lost, all data with a standby fails over.`,
   skep volume failover --stack shop`,
 		Args: volumeFirst(1),
 	}), func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
-		if err := expandNames(cmd, manager, args); err != nil {
+		if err := f.expandNames(cmd, manager, args); err != nil {
 			return err
 		}
+		stack := f.stack
 		plan := dataPlan{stack: stack, names: args, describe: describeFailover(stack)}
 		if goesOn, err := plan.confirm(cmd, manager); !goesOn {
 			return err
@@ -230,7 +235,7 @@ If none is lost, all data with a standby fails over.`,
 		}
 		return err
 	})
-	return withStack(cmd, &stack)
+	return f.withStack(cmd)
 }
 
 func printFailovers(out io.Writer, used ...volumestatus.Standby) {

@@ -16,7 +16,7 @@ import (
 
 func newVolumeListCommand() *cobra.Command {
 	var asJSON, noSize bool
-	var stack string
+	var project command.ProjectFlags
 	cmd := command.WithClient(&cobra.Command{
 		Use:     "ls [flags]",
 		Aliases: []string{"list"},
@@ -32,6 +32,10 @@ not report it within 10 seconds.`,
   skep volume ls --no-size --json`,
 		Args: cobra.NoArgs,
 	}, func(cmd *cobra.Command, manager *skepclient.Client, _ []string) error {
+		stack, err := project.Stack(cmd)
+		if err != nil {
+			return err
+		}
 		list, err := manager.Volumes(cmd.Context(), !noSize)
 		if err != nil {
 			return err
@@ -46,7 +50,7 @@ not report it within 10 seconds.`,
 	})
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array")
 	cmd.Flags().BoolVar(&noSize, "no-size", false, "do not measure the volumes")
-	cmd.Flags().StringVar(&stack, "stack", "", "list only the data of this `STACK`")
+	project.AddWithStack(cmd, "list only the data of this `STACK`")
 	return cmd
 }
 

@@ -23,8 +23,9 @@ import (
 
 func newVolumeMoveCommand() *cobra.Command {
 	var move volumeMove
+	var f volumeFlags
 	var cancel bool
-	cmd := command.WithClient(withPlan(&cobra.Command{
+	cmd := command.WithClient(withPlan("With --replace, the command", &cobra.Command{
 		Use:   "move [flags] VOLUME NODE",
 		Short: "Move a volume and its service to another node",
 		Long: `Move a volume and its service to another node.
@@ -52,9 +53,10 @@ each replica has for itself, and the data of services whose constraints exclude 
 		},
 	}), func(cmd *cobra.Command, manager *skepclient.Client, args []string) error {
 		move.manager = manager
+		move.stack = f.stack
 		move.out = cmd.OutOrStdout()
 		if move.stack == "" {
-			if err := expandNames(cmd, manager, args[:1]); err != nil {
+			if err := f.expandNames(cmd, manager, args[:1]); err != nil {
 				return err
 			}
 			move.name = args[0]
@@ -84,7 +86,7 @@ each replica has for itself, and the data of services whose constraints exclude 
 	cmd.MarkFlagsMutuallyExclusive("cancel", "detach")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "replace")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "dry-run")
-	return withStack(cmd, &move.stack)
+	return f.withStack(cmd)
 }
 
 const (

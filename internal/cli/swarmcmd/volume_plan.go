@@ -1,6 +1,7 @@
 package swarmcmd
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -24,25 +25,15 @@ type dataPlan struct {
 	describe func(v volumestatus.Volume, all []volumestatus.Volume) (string, error)
 }
 
-// confirm shows the plan in a terminal and for a dry run, and asks. It reports whether the command is to go on.
+// confirm shows the plan, and asks unless this is a dry run. It reports whether the command is to go on.
 func (p dataPlan) confirm(cmd *cobra.Command, manager *skepclient.Client) (goesOn bool, _ error) {
-	if !command.CanAsk(cmd) && !command.IsDryRun(cmd) {
-		return true, nil
-	}
 	all, err := manager.Volumes(cmd.Context(), false)
 	if err != nil {
 		return false, err
 	}
-	var lines []string
-	for _, v := range p.selectFrom(all) {
-		line, err := p.describe(v, all)
-		if err != nil {
-			return false, err
-		}
-		lines = append(lines, words.Printable(line))
-	}
-	if len(lines) == 0 {
-		return false, fmt.Errorf("stack %s is not deployed, or has no data on a node; see skep volume ls", p.stack)
+	lines, err := p.lines(all)
+	if err != nil && command.IsDryRun(cmd) {
+		return false, err
 	}
 	out := screen.New(cmd.OutOrStdout())
 	for _, line := range lines {
@@ -52,8 +43,23 @@ func (p dataPlan) confirm(cmd *cobra.Command, manager *skepclient.Client) (goesO
 		out.Paragraph("", "The managers check nodes and tasks only when the command runs, so they may still refuse it.")
 		return false, nil
 	}
-	err = command.Confirm(cmd, fmt.Sprintf("This changes the swarm at %s.", manager))
+	err = command.ConfirmLoss(cmd, fmt.Sprintf("This changes the swarm at %s.", manager))
 	return err == nil, err
+}
+
+// lines returns the plan's sentences. If the list lacks some data, they say so, and so does the error. The command may still
+// be right: a task can wait for a volume that has never had a home.
+func (p dataPlan) lines(all []volumestatus.Volume) (lines []string, unknown error) {
+	for _, v := range p.selectFrom(all) {
+		line, err := p.describe(v, all)
+		lines = append(lines, words.Printable(line))
+		unknown = errors.Join(unknown, err)
+	}
+	if len(lines) == 0 {
+		lines = []string{"The swarm knows of no data of the stack " + p.stack + "."}
+		unknown = fmt.Errorf("stack %s is not deployed, or has no data on a node; see skep volume ls", p.stack)
+	}
+	return lines, unknown
 }
 
 // selectFrom returns the plan's volumes. One that the swarm does not know has only its name.
@@ -140,7 +146,7 @@ func isNode(n volumestatus.Node, name string) bool { return n.Hostname == name |
 // that might.
 func (m *volumeMove) describe(v volumestatus.Volume, all []volumestatus.Volume) (string, error) {
 	if err := checkKnown(v); err != nil {
-		return "", err
+		return v.Name + " has no known data to move.", err
 	}
 	if v.Current == nil || isNode(v.Current.Node, m.node) {
 		return v.Name + " stays where it is.", nil

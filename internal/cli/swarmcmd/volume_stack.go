@@ -20,25 +20,40 @@ import (
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-// withStack adds the flag --stack, which takes the place of the VOLUME arguments of a command. So does the project's folder.
-func withStack(cmd *cobra.Command, stack *string) *cobra.Command {
-	cmd.Flags().StringVar(stack, "stack", "", "take all data of this `STACK` instead of VOLUME (default: that of the project here)")
+// volumeFlags select the project of a command that takes volumes.
+type volumeFlags struct {
+	project command.ProjectFlags
+	// stack is set if the command takes all data of a stack.
+	stack string
+}
+
+// withProject adds the flags that select a project.
+func (f *volumeFlags) withProject(cmd *cobra.Command) *cobra.Command {
+	f.project.Add(cmd)
+	return cmd
+}
+
+// withStack also adds the flag --stack, which takes the place of the VOLUME arguments of a command. So does a project.
+func (f *volumeFlags) withStack(cmd *cobra.Command) *cobra.Command {
+	f.project.AddWithStack(cmd, "take all data of this `STACK` instead of VOLUME (default: that of the project)")
 	checkVolumes := cmd.Args
-	cmd.Args = func(cmd *cobra.Command, args []string) (err error) {
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		lacksVolume := checkVolumes(cmd, args) != nil && checkVolumes(cmd, append([]string{"volume"}, args...)) == nil
-		if lacksVolume && !cmd.Flags().Changed("stack") {
-			if *stack, err = command.ProjectStack(cmd); err != nil {
+		if lacksVolume || cmd.Flags().Changed("stack") {
+			project, err := f.project.Read(cmd)
+			if err != nil {
 				return err
 			}
+			f.stack = project.Name
 		}
 		switch {
-		case *stack == "":
+		case f.stack == "":
 			return checkVolumes(cmd, args)
-		case strings.Contains(*stack, "/"): // it would lead to another route
-			return command.Usagef("%q is not the name of a stack", *stack)
+		case strings.Contains(f.stack, "/"): // it would lead to another route
+			return command.Usagef("%q is not the name of a stack", f.stack)
 		case checkVolumes(cmd, args) == nil:
 			return command.Usagef("give either --stack or VOLUME")
-		case checkVolumes(cmd, append([]string{*stack}, args...)) != nil:
+		case !lacksVolume:
 			return command.Usagef("the form with --stack is: %s", strings.Replace(cmd.UseLine(), "VOLUME", "--stack STACK", 1))
 		}
 		return nil
@@ -46,23 +61,40 @@ func withStack(cmd *cobra.Command, stack *string) *cobra.Command {
 	return cmd
 }
 
-// expandNames replaces the names that the project here has for its volumes by those in the swarm. A name that a volume of the
-// swarm has stays as it is.
-func expandNames(cmd *cobra.Command, manager *skepclient.Client, names []string) error {
-	project, _ := command.Project(cmd) // a full name needs no readable project
-	if !slices.ContainsFunc(names, func(name string) bool { return slices.Contains(project.Volumes, name) }) {
+// expandNames replaces the names that the project has for its volumes by those in the swarm. If flags select the project, it
+// refuses the volumes of other stacks. Without such flags, a name that a volume of the swarm has stays as it is.
+func (f *volumeFlags) expandNames(cmd *cobra.Command, manager *skepclient.Client, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	isGiven := f.project.IsGiven()
+	project, err := f.project.Read(cmd)
+	if err != nil && isGiven { // otherwise, a full name needs no readable project
+		return err
+	}
+	if !isGiven && !slices.ContainsFunc(names, func(name string) bool { return project.Volumes[name] != "" }) {
 		return nil
 	}
 	all, err := manager.Volumes(cmd.Context(), false)
 	if err != nil {
 		return err
 	}
-	exists := func(name string) bool {
-		return slices.ContainsFunc(all, func(v volumestatus.Volume) bool { return v.Name == name })
+	stacks := map[string]string{}
+	for _, v := range all {
+		stacks[v.Name] = v.Stack
 	}
 	for i, name := range names {
-		if full := project.Name + "_" + name; slices.Contains(project.Volumes, name) && !exists(name) && exists(full) {
-			names[i] = full
+		owner, exists := stacks[name]
+		_, existsInStack := stacks[project.Name+"_"+name]
+		switch {
+		case exists && !isGiven:
+		case project.Volumes[name] != "":
+			names[i] = project.Volumes[name]
+		case !isGiven:
+		case existsInStack:
+			names[i] = project.Name + "_" + name
+		case owner != project.Name && !strings.HasPrefix(name, project.Name+"_"):
+			return fmt.Errorf("the flags select the stack %s, which has no volume %s; leave them out, or see skep volume ls", project.Name, name)
 		}
 	}
 	return nil

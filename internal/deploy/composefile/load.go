@@ -7,10 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing/fstest"
 
@@ -87,6 +85,9 @@ func load(ctx context.Context, o Options) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(found.ConfigPaths) == 0 {
+		return nil, ErrNoProject
+	}
 	details, err := p.scan(found, o.Name, o.Stdin)
 	if err != nil {
 		return nil, err
@@ -94,10 +95,7 @@ func load(ctx context.Context, o Options) (*Project, error) {
 	if err := checkCurrent(details.WorkingDir); err != nil {
 		return nil, err
 	}
-	profiles := o.Profiles
-	if len(profiles) == 0 {
-		profiles = strings.Split(strings.ReplaceAll(found.Environment[consts.ComposeProfiles], " ", ""), ",")
-	}
+	profiles := activeProfiles(o, found.Environment)
 	p.IsRenamed = o.Name != "" && o.Name != p.defaultName
 	common := func(l *loader.Options) {
 		name := cmp.Or(o.Name, found.Environment[consts.ComposeProjectName])
@@ -136,54 +134,37 @@ func checkCurrent(project string) error {
 // ErrNoProject says that there is no Compose file to read.
 var ErrNoProject = errors.New("there is no compose.yaml in this directory or above it: name a file with -f")
 
-// Outline is what commands other than a deploy need to know of a project.
-type Outline struct {
-	// Volumes has the keys of the named volumes, in any order.
-	Volumes []string
-	Name    string
-	// Profiles has one profile of each service or job that has any, as it is written.
-	Profiles map[string]string
-}
+// envFilesVariable has the default of Options.EnvFiles, separated by commas. compose-go leaves it to its caller.
+const envFilesVariable = "COMPOSE_ENV_FILES"
 
-// ReadOutline reads a project. Unlike [Load], it needs none of the variables and files that the services use.
-func ReadOutline(ctx context.Context, o Options) (Outline, error) {
-	return interruptible(ctx, func() (Outline, error) {
-		p := &Project{}
-		found, err := p.discover(o)
-		if err != nil {
-			return Outline{}, err
-		}
-		if _, err := p.scan(found, o.Name, o.Stdin); err != nil {
-			return Outline{}, err
-		}
-		outline := Outline{Name: cmp.Or(o.Name, p.defaultName), Profiles: map[string]string{}}
-		for _, d := range p.documents {
-			outline.Volumes = slices.AppendSeq(outline.Volumes, maps.Keys(asMap(asMap(d.tree)["volumes"])))
-			for name, service := range servicesOf(d.tree) {
-				if profiles := asList(service["profiles"]); len(profiles) > 0 {
-					outline.Profiles[name] = pathOf(profiles[0], "")
-				}
-			}
-		}
-		return outline, nil
-	})
-}
-
-// discover finds the files and the variables of a project.
+// discover finds the files and the variables of a project. The result may have no files.
 func (p *Project) discover(o Options) (*cli.ProjectOptions, error) {
+	envFiles := o.EnvFiles
+	if len(envFiles) == 0 {
+		envFiles = splitList(types.NewMapping(o.Environ)[envFilesVariable])
+	}
+	// compose-go would take the project of a parent for that of a misspelled directory.
+	if _, err := os.Stat(o.Directory); err != nil && o.Directory != "" {
+		return nil, fmt.Errorf("--project-directory: %w", err)
+	}
 	// As in Compose, .env of the current directory may name the files, and that of the project is read afterwards.
-	found, err := cli.NewProjectOptions(o.Files,
+	return cli.NewProjectOptions(o.Files,
 		cli.WithWorkingDirectory(o.Directory), cli.WithEnv(o.Environ),
-		cli.WithEnvFiles(o.EnvFiles...), p.readDotEnv,
+		cli.WithEnvFiles(envFiles...), p.readDotEnv,
 		cli.WithConfigFileEnv, cli.WithDefaultConfigPath,
-		cli.WithEnvFiles(o.EnvFiles...), p.readDotEnv)
-	if err != nil {
-		return nil, err
+		cli.WithEnvFiles(envFiles...), p.readDotEnv)
+}
+
+func activeProfiles(o Options, variables types.Mapping) []string {
+	if len(o.Profiles) > 0 {
+		return o.Profiles
 	}
-	if len(found.ConfigPaths) == 0 {
-		return nil, ErrNoProject
-	}
-	return found, nil
+	return splitList(strings.ReplaceAll(variables[consts.ComposeProfiles], " ", ""))
+}
+
+// splitList returns the entries between the commas of a variable, without empty ones.
+func splitList(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' })
 }
 
 // ExternalNames returns the names in the swarm of the project's external volumes, networks, secrets and configs.

@@ -350,7 +350,7 @@ func checkLayout(ctx context.Context, copyDir string, m manifest, volumes []stri
 			continue
 		}
 		if err := archive.Check(ctx, treeOf(copyDir, i), archive.Digest{Layout: m.Digests[i].Layout}); err != nil {
-			return fmt.Errorf("%s: %w; import a backup, or what is left on that node: tar -cC %s . | skep volume import %[1]s",
+			return fmt.Errorf("%s: %w; import a backup, or what is left on that node: tar -cC %s . | skep volume import --yes %[1]s",
 				m.Volumes[i], err, treeOf(copyDir, i))
 		}
 	}
