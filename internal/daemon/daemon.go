@@ -209,7 +209,7 @@ func assemble(
 	tasks := docker.Config{
 		Address: cfg.Engine, Dial: credentials.Dial, Files: filepath.Join(cfg.RunDir, "files"),
 		PreferLocal: cfg.PreferLocalImages, Bring: d.node.BringImage, Resolve: d.node.ResolveImage,
-		Login: cfg.Login, Logger: cfg.Logger,
+		Processes: filepath.Join(cfg.RunDir, "processes"), Login: cfg.Login, Logger: cfg.Logger,
 	}
 	containers, err := freezer.New(filepath.Join(cfg.RunDir, "frozen.json"))
 	if err != nil {
@@ -239,7 +239,8 @@ func assemble(
 		return nil, err
 	}
 	d.leases = lease.New(lease.Config{
-		Ask: d.node.Leases, Fences: d.executor, File: filepath.Join(cfg.RunDir, "leases"), Findings: cfg.Node.Findings,
+		Ask: d.node.Leases, Fences: d.executor, Engine: d.executor,
+		File: filepath.Join(cfg.RunDir, "leases"), Findings: cfg.Node.Findings,
 		VouchFile: filepath.Join(cfg.Node.Dir, "vouched.json"), DescriptionChanged: d.descriptionChanged.Notify,
 		Probe: func(ctx context.Context, volume string) error { return d.volumes.ProbeDisk(ctx, volume) },
 		AskWitness: func(ctx context.Context, nodeID, id string) bool {

@@ -71,6 +71,9 @@ type Config struct {
 	// Replaceable reports whether another node could run the node's tasks; nil if that is unknown.
 	// If none could, the session continues while the engine does not respond.
 	Replaceable func() bool
+	// Halted receives a value while the engine is away and no task runs on, if some data then waits for a failover. The session
+	// ends at once, and not only after engineTimeout. It may be nil.
+	Halted <-chan struct{}
 	// Outage is called with the reason of each failed attempt once the node has had no session for a while, and
 	// with nil when that ends. It may be nil.
 	Outage func(error)

@@ -30,17 +30,25 @@ func (a *Agent) maintainSessionWhileEngineResponds(ctx context.Context) error {
 			defer cancel()
 			a.awaitEngineFailure(sessionCtx)
 		})
+		watch.Go(func() {
+			defer cancel()
+			a.awaitHalt(sessionCtx)
+		})
 		err := a.maintainSession(sessionCtx)
 		cancel()
 		watch.Wait()
 		if err != nil || ctx.Err() != nil {
 			return err
 		}
-		a.cfg.Logger.Warn("the engine has not responded for a while; no session with the managers until it does, so that they start this node's tasks elsewhere", "after", engineTimeout)
+		a.cfg.Logger.Warn("the engine does not respond; no session with the managers until it does, so that they start this node's tasks elsewhere")
 		for a.pingEngine(ctx) != nil {
 			if backoff.Sleep(ctx, returnInterval) != nil {
 				return nil
 			}
+		}
+		select {
+		case <-a.cfg.Halted: // from before the engine's return
+		default:
 		}
 		a.cfg.Logger.Info("the engine responds again; starting a session with the managers")
 	}
@@ -59,11 +67,27 @@ func (a *Agent) awaitEngineFailure(ctx context.Context) {
 		if failing.IsZero() {
 			failing = sent
 		}
-		if time.Since(failing) >= engineTimeout && (a.cfg.Replaceable == nil || a.cfg.Replaceable()) {
+		if time.Since(failing) >= engineTimeout && a.isReplaceable() {
 			return
 		}
 	}
 }
+
+// awaitHalt blocks until the node has halted and its tasks could run elsewhere, or until ctx is canceled.
+func (a *Agent) awaitHalt(ctx context.Context) {
+	for {
+		select {
+		case <-a.cfg.Halted:
+			if a.isReplaceable() {
+				return
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (a *Agent) isReplaceable() bool { return a.cfg.Replaceable == nil || a.cfg.Replaceable() }
 
 func (a *Agent) pingEngine(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, engineTimeout)

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent"
 	"github.com/skep/skep/internal/swarm/agent/executor/sim"
 )
@@ -46,11 +47,14 @@ func TestAgent_hasNoSessionWhileItsEngineIsDown(t *testing.T) {
 		down, up time.Duration // since the agent's start
 		hangs    bool
 		alone    bool            // no other node could run the tasks
+		halts    bool            // Config.Halted receives a value when the engine goes down
 		sessions []time.Duration // when they begin and end, in turn, with a tolerance of 10 s
 	}{
 		{name: "an engine that restarts", down: time.Minute, up: 85 * time.Second, sessions: []time.Duration{0}},
 		{name: "an engine that fails", down: time.Minute, up: time.Hour, sessions: []time.Duration{0, 90 * time.Second, time.Hour}},
 		{name: "an engine that hangs", down: time.Minute, up: time.Hour, hangs: true, sessions: []time.Duration{0, 90 * time.Second, time.Hour}},
+		{name: "a node that halts", down: time.Minute, up: time.Hour, halts: true, sessions: []time.Duration{0, time.Minute, time.Hour}},
+		{name: "the only node halts", down: time.Minute, up: time.Hour, halts: true, alone: true, sessions: []time.Duration{0}},
 		{name: "an engine that starts after the agent", up: 20 * time.Second, sessions: []time.Duration{0}},
 		{name: "the engine of the only node", down: time.Minute, up: time.Hour, alone: true, sessions: []time.Duration{0}},
 	} {
@@ -59,6 +63,11 @@ func TestAgent_hasNoSessionWhileItsEngineIsDown(t *testing.T) {
 				start, b := time.Now(), newFakeManager(t)
 				var sessions []time.Duration
 				var log strings.Builder
+				halted := wake.New()
+				if c.halts {
+					time.AfterFunc(c.down, halted.Notify)
+					time.AfterFunc(c.down+time.Second, halted.Notify)
+				}
 				a := agent.New(agent.Config{
 					Connect: func(context.Context) (*grpc.ClientConn, func(bool), error) {
 						sessions = append(sessions, time.Since(start))
@@ -71,6 +80,7 @@ func TestAgent_hasNoSessionWhileItsEngineIsDown(t *testing.T) {
 					Messages:    func(*swarmv1.SessionMessage) {},
 					Executor:    &failingEngine{Executor: sim.New(sim.Timing{}), down: start.Add(c.down), up: start.Add(c.up), hangs: c.hangs},
 					Replaceable: func() bool { return !c.alone },
+					Halted:      halted,
 					Logger:      slog.New(slog.NewTextHandler(&log, nil)),
 				})
 				ctx, stop := context.WithCancel(t.Context())

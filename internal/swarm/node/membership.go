@@ -138,6 +138,7 @@ func (m *membership) participate(ctx context.Context, identity *ca.Identity) (re
 		Connect: m.connect, Race: m.race, Describe: m.describeNode, Messages: m.onSessionMessage,
 		Executor: m.node.components.Executor, Replaceable: m.isReplaceable, Dir: taskDir, Logger: m.log,
 		Instance: m.node.instance, Outage: m.reportOutage, DescriptionChanged: m.node.components.DescriptionChanged,
+		Halted: m.node.halted(),
 	})
 	m.agent.Store(worker)
 

@@ -60,3 +60,11 @@ func (n *Node) Leases(ctx context.Context) (*skepv1.LeasesResponse, error) {
 	}
 	return nil, errors.New("it reaches no manager that has a leader")
 }
+
+// halted returns agent.Config.Halted.
+func (n *Node) halted() <-chan struct{} {
+	if n.components.Leases == nil {
+		return nil
+	}
+	return n.components.Leases.Halted()
+}

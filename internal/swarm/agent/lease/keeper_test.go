@@ -63,6 +63,7 @@ func (m *machine) read(t *testing.T, answer *skepv1.LeasesResponse) {
 	if err := m.Read(t.Context()); (err == nil) != (answer != nil) {
 		t.Fatalf("the result is %v", err)
 	}
+	synctest.Wait() // for the fences
 }
 
 func (m *machine) wantFence(t *testing.T, want time.Time) {

@@ -47,7 +47,7 @@ func TestRun_renewsALeaseThatHasBecomeShortAtOnce(t *testing.T) {
 		var running sync.WaitGroup
 		running.Go(func() { m.Run(ctx) })
 		time.Sleep(1500 * time.Millisecond)
-		if _, err := m.Report(ctx); err != nil { // it orders the accesses to the answer
+		if _, err := m.Report(ctx, "lease"); err != nil { // it orders the accesses to the answer
 			t.Fatal(err)
 		}
 		m.read(t, &skepv1.LeasesResponse{Held: leasesOf(10 * time.Second)})
@@ -66,7 +66,7 @@ func TestReport_saysSinceWhenTheHomeHasNotAsked(t *testing.T) {
 			time.Sleep(time.Minute)
 			event()
 			time.Sleep(4 * time.Second)
-			report, err := m.Report(t.Context()) // that takes a second
+			report, err := m.Report(t.Context(), "lease") // that takes a second
 			if err != nil || report.Silence["lease"] != 5*time.Second {
 				t.Errorf("5 seconds after %s, the report is %+v, %v", name, report, err)
 			}

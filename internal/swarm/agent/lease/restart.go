@@ -36,7 +36,7 @@ func (k *Keeper) PrepareRestart(ctx context.Context) error {
 			return err
 		}
 		if k.Read(ctx) == nil && k.shortest() == localvolume.LeaseTime {
-			return nil
+			return k.fences.await(ctx, func(a access) bool { return len(a.leases) > 0 })
 		}
 	}
 }
@@ -45,6 +45,9 @@ func (k *Keeper) PrepareRestart(ctx context.Context) error {
 func (k *Keeper) Plugins() (all []*swarmv1.PluginDescription) {
 	for _, id := range k.Broken() {
 		all = append(all, extension.BrokenDiskPlugin(id))
+	}
+	for _, id := range k.Stalled() {
+		all = append(all, extension.StalledLeasePlugin(id))
 	}
 	if k.isRestarting.Load() {
 		all = append(all, extension.RestartPlugin())

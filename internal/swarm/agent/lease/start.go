@@ -21,24 +21,28 @@ func (k *Keeper) Start(ctx context.Context, t *swarmv1.Task, start func() error)
 	if err := k.awaitPermission(ctx, t.GetId()); err != nil {
 		return err
 	}
-	if err := start(); err != nil || k.isIdle.Load() {
+	if err := start(); err != nil {
 		return err
 	}
-	if err := k.turn.Acquire(ctx, 1); err != nil {
-		return err
+	if c := k.fenceNewTask(t.GetId()); c != nil {
+		return c.await(ctx)
 	}
-	defer k.turn.Release(1)
-	if k.isFree(t.GetId()) {
+	return nil
+}
+
+// fenceNewTask begins to set the fence of a task that has just started. It returns nil if the task needs none.
+func (k *Keeper) fenceNewTask(taskID string) *change {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.isFree(taskID) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, fenceTimeout)
-	defer cancel()
-	return k.cfg.Fences.Fence(ctx, t.GetId(), k.taskEnds()[t.GetId()])
+	return k.fences.set(taskID, k.leasedTasks()[taskID])
 }
 
 // awaitPermission blocks until a task has a lease, or is known to need none.
 func (k *Keeper) awaitPermission(ctx context.Context, taskID string) error {
-	for attempt := 0; !k.isFree(taskID) && !k.hasLease(ctx, taskID); attempt++ {
+	for attempt := 0; !k.isFree(taskID) && !k.hasLease(taskID); attempt++ {
 		if attempt > 0 {
 			executor.ReportWait(ctx, extension.VolumeBusyMessage("the managers confirm that this node may serve its data"))
 			if err := backoff.Sleep(ctx, retryInterval); err != nil {
@@ -54,10 +58,8 @@ func (k *Keeper) isFree(taskID string) bool {
 	return k.isIdle.Load() || slices.Contains(k.answer.Load().GetFreeTaskIds(), taskID)
 }
 
-func (k *Keeper) hasLease(ctx context.Context, taskID string) bool {
-	if k.turn.Acquire(ctx, 1) != nil {
-		return false
-	}
-	defer k.turn.Release(1)
-	return time.Now().Before(k.taskEnds()[taskID])
+func (k *Keeper) hasLease(taskID string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return time.Now().Before(k.leasedTasks()[taskID].until)
 }

@@ -30,7 +30,7 @@ func TestReport_hasTheTimeOfVouchingSinceTheLastSyncThroughAReboot(t *testing.T)
 		}
 		wantReport := func(k *lease.Keeper, want time.Duration) {
 			t.Helper()
-			report, err := k.Report(t.Context())
+			report, err := k.Report(t.Context(), "lease")
 			if got := report.Vouched["lease"]; err != nil || got != want {
 				t.Fatalf("it has vouched for %v, want %v; the error is %v", got, want, err)
 			}

@@ -275,9 +275,13 @@ func (n Node) RemoveStandby(ctx context.Context, s *localvolume.Standby) error {
 	return n.call(ctx, newRequest(http.MethodPost, s.ID, opStandbyRemove, nil), nil)
 }
 
+// leasesTimeout covers a question to the managers, and the change of a fence.
+const leasesTimeout = 20 * time.Second
+
 // ReadLeases is localvolume.Standbys.ReadLeases for this node.
-func (n Node) ReadLeases(ctx context.Context) (report localvolume.LeaseReport, _ error) {
-	if err := n.callWithin(ctx, time.Minute, newRequest(http.MethodPost, anyName, opLeases, nil), &optional{&report}); err != nil {
+func (n Node) ReadLeases(ctx context.Context, leaseID string) (report localvolume.LeaseReport, _ error) {
+	query := url.Values{"lease": {leaseID}}
+	if err := n.callWithin(ctx, leasesTimeout, newRequest(http.MethodPost, anyName, opLeases, query), &optional{&report}); err != nil {
 		return report, fmt.Errorf("node %s has not confirmed the state of the lease: %w", n.Name, explainUnsupported(err))
 	}
 	return report, nil

@@ -107,7 +107,7 @@ type Config struct {
 	// PullImage pulls the image of a task that is not assigned to this node.
 	PullImage func(context.Context, *swarmv1.Task) error
 	// ReadLeases is localvolume.Standbys.ReadLeases for this node.
-	ReadLeases func(context.Context) (localvolume.LeaseReport, error)
+	ReadLeases func(ctx context.Context, leaseID string) (localvolume.LeaseReport, error)
 	// CheckRepository checks that this node reaches a repository of snapshots. The request has credentials.
 	CheckRepository func(ctx context.Context, request []byte) error
 	Logger          *slog.Logger

@@ -44,7 +44,7 @@ type Server struct {
 	staging         *staging
 	freezer         *freezer.Freezer
 	pullImage       func(context.Context, *swarmv1.Task) error
-	readLeases      func(context.Context) (localvolume.LeaseReport, error)
+	readLeases      func(ctx context.Context, leaseID string) (localvolume.LeaseReport, error)
 	checkRepository func(context.Context, []byte) error
 	log             *slog.Logger
 	// installs has the highest localvolume.Standby.Installs of each standby, by ID. No request outlasts this process.
@@ -164,7 +164,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	case "POST " + opImport, "POST " + opImportStage, "POST " + opOlderStage, "POST " + opImportCheck, "POST " + opImportCommit:
 		return s.serveImport(w, r, operation)
 	case "POST " + opLeases:
-		report, err := s.readLeases(r.Context())
+		report, err := s.readLeases(r.Context(), r.URL.Query().Get("lease"))
 		if err != nil {
 			return err
 		}

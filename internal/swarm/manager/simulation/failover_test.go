@@ -197,6 +197,7 @@ func (w *failoverSwarm) oneOf(events ...func()) { pick(w.simulatedSwarm, events.
 
 func (w *failoverSwarm) anyEpisode() {
 	w.oneOf(w.harmlessFault, w.singleLoss, w.plannedStop, w.badCopy, w.brokenDisk, w.unsteadyHome, w.powerCutOfAll, w.disturbHandover,
+		w.stoppedEngine,
 		w.disturbFailover, w.disturbFailover, w.disturbPlannedStop, w.disturbNewLease, w.disturbDeploy, w.disturbNewLength, w.randomFaults)
 }
 
@@ -303,6 +304,7 @@ func (w *failoverSwarm) harmlessFault() {
 			func() { w.elect(); upgrade(); w.elect() },
 			func() { upgrade(); upgrade(); crash() },
 			func() { w.cutAll(w.home); blip() },
+			func() { w.home.engine.fail(true); time.Sleep(shortFault) },
 			func() { w.lose(w.witness); outlastLease() },
 			func() { w.withoutMajority(outlastLease) },
 			func() { w.withoutMajority(func() { crash(); outlastLease() }) },
@@ -366,15 +368,20 @@ func (w *failoverSwarm) outlastRetryDelay() {
 	time.Sleep(time.Until(records.RetryAt(w.firstRecord(), time.Now())))
 }
 
+// lossLimit returns the longest outage after the loss of the home.
+func (w *failoverSwarm) lossLimit() time.Duration {
+	if w.site.failover == skeplabel.FailoverAuto {
+		return maxOutage
+	}
+	// A home that still reaches its witness is renewed until the leader has missed its heartbeats.
+	period := w.rules.truth().Cluster().GetSpec().GetDispatcher().GetHeartbeatPeriod().AsDuration()
+	return w.site.lease + 6*max(period, time.Second) + 19*time.Second
+}
+
 // singleLoss takes the home away, which may also be the machine of the leader.
 func (w *failoverSwarm) singleLoss() {
 	target := w.witness
-	limit := maxOutage
-	if w.site.failover != skeplabel.FailoverAuto {
-		// A home that still reaches its witness is renewed until the leader has missed its heartbeats.
-		period := w.rules.truth().Cluster().GetSpec().GetDispatcher().GetHeartbeatPeriod().AsDuration()
-		limit = w.site.lease + 6*max(period, time.Second) + 19*time.Second
-	}
+	limit := w.lossLimit()
 	w.expect("the loss of the home", limit, true, func() {
 		lost := time.Now()
 		w.lose(w.home)
@@ -382,6 +389,16 @@ func (w *failoverSwarm) singleLoss() {
 		w.awaitServiceOn(target, limit-time.Since(lost))
 	})
 	w.expect("the return of a former home", 0, false, func() { w.settle() })
+}
+
+// stoppedEngine stops the engine of the home with its containers. That must take no longer than the loss of the machine.
+func (w *failoverSwarm) stoppedEngine() {
+	w.outlastRetryDelay()
+	limit := w.lossLimit()
+	w.expect("a stopped engine", limit, true, func() {
+		w.stopEngine(w.home)
+		w.awaitServiceOn(w.witness, limit)
+	})
 }
 
 // giveHomeUp demotes and removes a lost home at any moment of its failover. The home may be alive, and may still reach the

@@ -168,6 +168,8 @@ func (w *failoverSwarm) randomFaults() {
 func (w *failoverSwarm) anyFault() {
 	w.oneOf(w.elect, w.loseMajority, w.slowDown, w.resetConnections, w.restartAgent, w.failEngine, w.endTask, w.cutOff,
 		w.addService, w.addVolume, w.failOver, w.failRounds, w.damageCopies, w.drain, w.breakDisk,
+		func() { w.stopEngine(w.home) },
+		func() { w.home.engine.fail(true); w.endTask() },
 		func() { w.lose(w.witness) },
 		func() { w.reboot(w.node()) },
 		func() { w.isolate(w.home); w.isolate(w.witness) },
@@ -238,6 +240,12 @@ func (w *failoverSwarm) cutOneWay(n *node) {
 		w.network.block(n.id, m.id)
 	}
 	w.network.block(w.node().id, n.id)
+}
+
+func (w *failoverSwarm) stopEngine(n *node) {
+	w.transcript.logf("the engine of %s stops with its containers", n.id)
+	n.engine.fail(true)
+	n.engine.killAll()
 }
 
 func (w *failoverSwarm) kill(n *node) {

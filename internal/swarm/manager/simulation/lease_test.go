@@ -38,7 +38,7 @@ type fencedEngine struct {
 // newKeeper returns the Keeper of a process that runs until ctx is done.
 func (e *fencedEngine) newKeeper(ctx context.Context) *lease.Keeper {
 	k := lease.New(lease.Config{
-		Ask: e.ask, AskWitness: e.askWitness, Fences: e, File: e.file, VouchFile: e.file + ".vouched",
+		Ask: e.ask, AskWitness: e.askWitness, Fences: e, Engine: e, File: e.file, VouchFile: e.file + ".vouched",
 		Probe: e.probe, DescriptionChanged: e.descriptionChanged.Notify,
 	})
 	e.site.mu.Lock()
@@ -134,7 +134,7 @@ func (e *fencedEngine) askWitness(ctx context.Context, nodeID, leaseID string) b
 	return errors.Join(e.travel(ctx), e.proceed()) == nil && vouches && e.swarm.network.mayCall(nodeID, e.node)
 }
 
-func (e *volumeEngines) ReadLeases(ctx context.Context, node string) (none localvolume.LeaseReport, _ error) {
+func (e *volumeEngines) ReadLeases(ctx context.Context, node, leaseID string) (none localvolume.LeaseReport, _ error) {
 	var report localvolume.LeaseReport
 	done := make(chan error, 1)
 	_, err := call(ctx, e, node, 0, func(*disk) (any, error) {
@@ -142,7 +142,7 @@ func (e *volumeEngines) ReadLeases(ctx context.Context, node string) (none local
 		process := e.site.engines[node].process
 		go func() {
 			var err error
-			report, err = keeper.Report(process)
+			report, err = keeper.Report(process, leaseID)
 			done <- err
 		}()
 		return nil, nil
@@ -160,6 +160,21 @@ func (e *volumeEngines) ReadLeases(ctx context.Context, node string) (none local
 	}
 }
 
+// HasDied counts all tasks that have started, because the site has no jobs.
+func (e *fencedEngine) HasDied(taskID string) bool {
+	e.site.mu.Lock()
+	defer e.site.mu.Unlock()
+	return e.admitted[taskID] && !slices.Contains(e.Running(), taskID)
+}
+
+func (e *fencedEngine) IsPending(taskID string) bool {
+	e.site.mu.Lock()
+	defer e.site.mu.Unlock()
+	return !e.admitted[taskID] && !slices.Contains(e.Running(), taskID)
+}
+
+func (e *fencedEngine) RunsTasks() bool { return len(e.Running()) > 0 }
+
 func (e *fencedEngine) Fence(_ context.Context, taskID string, until time.Time) error {
 	return e.changeAccess(taskID, func() {
 		if !e.isOpen(taskID) && time.Now().Before(until) {
@@ -175,9 +190,13 @@ func (e *fencedEngine) Unfence(_ context.Context, taskID string) error {
 }
 
 // changeAccess calls change if a task runs, with the storage's mu held. All that lets a task serve passes through here.
+// Only a task that does not run needs the engine.
 func (e *fencedEngine) changeAccess(taskID string, change func()) error {
-	if err := errors.Join(e.proceed(), e.answers()); err != nil {
+	if err := e.proceed(); err != nil {
 		return err
+	}
+	if !slices.Contains(e.Running(), taskID) {
+		return e.answers()
 	}
 	e.site.mu.Lock()
 	defer e.site.mu.Unlock()
@@ -209,6 +228,9 @@ func (e *fencedEngine) Start(ctx context.Context, t *swarmv1.Task) (readiness ex
 
 // Stop lets the task acknowledge a last write.
 func (e *fencedEngine) Stop(ctx context.Context, t *swarmv1.Task) error {
+	if err := e.answers(); err != nil {
+		return err
+	}
 	if err := e.changeAccess(t.GetId(), func() { e.site.writeTo(e) }); err != nil {
 		return err
 	}

@@ -319,6 +319,7 @@ func (n *node) startAgent() {
 		cfg.Executor = n.fenced
 		keeper := n.fenced.newKeeper(ctx)
 		n.running.Go(func() { keeper.Run(ctx) })
+		cfg.Halted = keeper.Halted()
 		cfg.DescriptionChanged = n.fenced.descriptionChanged
 		cfg.Describe = func(context.Context) (*swarmv1.NodeDescription, error) {
 			d := describe(n.hostname)

@@ -58,3 +58,18 @@ func HasBrokenDisk(d *swarmv1.NodeDescription, leaseID string) bool {
 		return p.GetType() == pluginBrokenDisk && p.GetName() == leaseID
 	})
 }
+
+const pluginStalledLease = "Stalled lease"
+
+// StalledLeasePlugin returns the plugin with which a home reports that a task under a lease must be started, and that its engine does
+// not answer.
+func StalledLeasePlugin(leaseID string) *swarmv1.PluginDescription {
+	return &swarmv1.PluginDescription{Type: pluginStalledLease, Name: leaseID}
+}
+
+// HasStalledLease reports whether the description of a node has the StalledLeasePlugin of a lease.
+func HasStalledLease(d *swarmv1.NodeDescription, leaseID string) bool {
+	return slices.ContainsFunc(d.GetEngine().GetPlugins(), func(p *swarmv1.PluginDescription) bool {
+		return p.GetType() == pluginStalledLease && p.GetName() == leaseID
+	})
+}

@@ -57,6 +57,7 @@ const (
 	HomeLost        FailoverCause = ""        // the home is down or removed
 	BrokenDisk      FailoverCause = "disk"    // it reports lasting I/O errors, or a read-only disk
 	UnsteadyNetwork FailoverCause = "network" // it keeps losing its contact to the managers
+	NoEngine        FailoverCause = "engine"  // a task must be started there, and its engine does not answer
 	UserRequest     FailoverCause = "user"    // a user has asked for it while the home was up
 )
 

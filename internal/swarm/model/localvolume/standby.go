@@ -158,8 +158,9 @@ type Standbys interface {
 	CheckInstall(ctx context.Context, s *Standby) error
 	// RemoveStandby removes the files of s, if there are any.
 	RemoveStandby(ctx context.Context, s *Standby) error
-	// ReadLeases returns nil once a node has asked the managers for its leases, and has acted on the answer.
-	ReadLeases(ctx context.Context, node string) (LeaseReport, error)
+	// ReadLeases returns nil once a node has asked the managers for its leases, and has acted on the answer as far as it
+	// concerns one lease.
+	ReadLeases(ctx context.Context, node, leaseID string) (LeaseReport, error)
 	// RemoveLeftCopy removes a named volume that a move has left on a node, if it still has that Usage.LastChange. It reports
 	// whether the volume is gone.
 	RemoveLeftCopy(ctx context.Context, node, volume string, lastChange int64) (isGone bool, _ error)

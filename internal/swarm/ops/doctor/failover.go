@@ -47,6 +47,8 @@ func failoverEvent(f *localvolume.Failover) finding.Finding {
 	switch f.Cause {
 	case localvolume.BrokenDisk:
 		why = fmt.Sprintf("because node %s could not write to its disk", f.From)
+	case localvolume.NoEngine:
+		why = fmt.Sprintf("because the engine of node %s did not answer", f.From)
 	case localvolume.UnsteadyNetwork:
 		why = fmt.Sprintf("because node %s kept losing its network", f.From)
 	default:
@@ -62,6 +64,9 @@ func failoverEvent(f *localvolume.Failover) finding.Finding {
 	if f.IsLossless {
 		event.Cause += "No write is missing."
 		event.Remedy = fmt.Sprintf("Check the network of %s.", f.From)
+		if f.Cause == localvolume.NoEngine {
+			event.Remedy = fmt.Sprintf("Check the engine of %s.", f.From)
+		}
 		return event
 	}
 	event.Cause += "What was written from " + utc(f.DataTime) + " until the switch is missing."

@@ -66,13 +66,9 @@ func (v *volumes) RemoveStandby(ctx context.Context, s *localvolume.Standby) err
 	})
 }
 
-// ReadLeases implements localvolume.Standbys.
-func (v *volumes) ReadLeases(ctx context.Context, node string) (report localvolume.LeaseReport, err error) {
-	err = v.whileAnswering(ctx, "", node, func(ctx context.Context) (err error) {
-		report, err = v.serverOf(node).ReadLeases(ctx)
-		return err
-	})
-	return report, err
+// ReadLeases implements localvolume.Standbys. It also works while the node's engine does not answer.
+func (v *volumes) ReadLeases(ctx context.Context, node, leaseID string) (localvolume.LeaseReport, error) {
+	return v.serverOf(node).ReadLeases(ctx, leaseID)
 }
 
 // RemoveLeftCopy implements localvolume.Standbys.

@@ -45,6 +45,7 @@ func (e *Executor) Clean(ctx context.Context, tasks []*swarmv1.Task) error {
 		e.log.Error("ignoring containers of another node's tasks on this engine: if no other skep uses this engine, remove them by hand",
 			"containers", foreign, "this node", *node, "label", containerspec.LabelNodeID)
 	}
+	e.processes.Prune(keep)
 	unwanted := func(nodeID, taskID string) bool { return nodeID == *node && !keep[taskID] }
 	return errors.Join(
 		e.adoptEnded(ctx, own, byID), e.removeAll(ctx, own, keep), e.files.Clean(unwanted), e.networks.removeUnused(ctx),

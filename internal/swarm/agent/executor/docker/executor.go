@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/lib/coalesce"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/preflight"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/processes"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/taskfiles"
 	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/network/ingress"
@@ -32,6 +34,9 @@ type Config struct {
 	// Files is the directory for secrets and configs. It is kept in memory only. The engine must
 	// see it under the same path.
 	Files string
+	// Processes is the directory that keeps the processes of tasks through a restart of skep. It must not survive a reboot, and
+	// may be empty.
+	Processes string
 	// PreferLocal disables the registry check for newer images if the image exists on this node.
 	PreferLocal bool
 	// Bring copies a task's image from another node. It is called when the image cannot be pulled
@@ -112,6 +117,7 @@ type Executor struct {
 	checked       preflight.Cache
 	engineRun     atomic.Pointer[engineRun] // nil while no stream of events is open
 	files         *taskfiles.Store
+	processes     *processes.Table
 	pulls         *pulls
 	starts        startLimit
 	networks      *networks
@@ -142,11 +148,12 @@ func New(cfg Config) (*Executor, error) {
 	}
 	e := &Executor{
 		engine: eng, log: cfg.Logger, preferLocal: cfg.PreferLocal, bring: cfg.Bring, resolve: cfg.Resolve,
-		files:    taskfiles.New(cfg.Files),
-		pulls:    newPulls(eng, cfg.Login, cfg.Logger),
-		networks: newNetworks(eng, cfg.Carrier),
-		ingress:  cfg.Ingress,
-		starts:   newStartLimit(),
+		files:     taskfiles.New(cfg.Files),
+		processes: processes.Open(cfg.Processes, os.DirFS("/proc")),
+		pulls:     newPulls(eng, cfg.Login, cfg.Logger),
+		networks:  newNetworks(eng, cfg.Carrier),
+		ingress:   cfg.Ingress,
+		starts:    newStartLimit(),
 	}
 	e.machine.Dial, e.disturbed = eng.connect, cfg.Disturbed
 	e.pulls.pulling, e.guardStart = cfg.Pulling, cfg.GuardStart

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/agent/executor/docker/processes"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/network/sandbox"
 )
@@ -25,9 +27,36 @@ func (e *Executor) Unfence(ctx context.Context, taskID string) error {
 	return e.inSandbox(ctx, taskID, sandbox.Unfence)
 }
 
+// HasDied implements lease.Engine.
+func (e *Executor) HasDied(taskID string) bool { return e.processes.HasDied(taskID) }
+
+// IsPending implements lease.Engine.
+func (e *Executor) IsPending(taskID string) bool { return e.processes.IsPending(taskID) }
+
+// RunsTasks implements lease.Engine.
+func (e *Executor) RunsTasks() bool { return e.processes.IsAnyRunning() }
+
+// noteProcess remembers the process of a task's container, if that runs.
+func (e *Executor) noteProcess(t *swarmv1.Task, c *container.InspectResponse) {
+	if !c.State.Running || c.HostConfig == nil {
+		return
+	}
+	p := processes.Process{TaskID: t.GetId(), ContainerID: c.ID, PID: c.State.Pid, IsJob: t.GetJobIteration() != nil}
+	if !c.HostConfig.NetworkMode.IsHost() {
+		p.Sandbox = c.NetworkSettings.SandboxKey
+	}
+	e.processes.Note(p)
+}
+
 // inSandbox calls change with the network namespace of a task, if the task runs and has one of its own. The managers end
 // a lease when a writer in the host's network appears.
+//
+// It asks the engine only about a task that is not known to run. The engine names the namespace of each start of a container at
+// random, so a known path never leads to another one.
 func (e *Executor) inSandbox(ctx context.Context, taskID string, change func(path string) error) error {
+	if p, isRunning := e.processes.Running(taskID); isRunning && p.Sandbox != "" && change(p.Sandbox) == nil {
+		return nil
+	}
 	filters := client.Filters{}.Add("label", skeplabel.Task+"="+taskID)
 	listed, err := e.engine.api().ContainerList(ctx, client.ContainerListOptions{All: true, Filters: filters})
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 // Prepare creates the task's container and everything that it needs. If the task replaces a running one, it
 // also checks that the container can start.
 func (e *Executor) Prepare(ctx context.Context, t *swarmv1.Task, given []executor.File) error {
+	e.processes.Expect(t.GetId())
 	if t.GetSpec().GetAttachment() != nil {
 		return nil // a user runs the container
 	}

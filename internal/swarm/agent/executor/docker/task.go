@@ -47,6 +47,7 @@ func (e *Executor) find(ctx context.Context, t *swarmv1.Task) (*container.Inspec
 	}
 	if c != nil {
 		e.containerIDs.Store(t.GetId(), c.ID)
+		e.noteProcess(t, c)
 	} else if err == nil {
 		e.containerIDs.Delete(t.GetId())
 	}
@@ -174,6 +175,7 @@ func (e *Executor) startContainer(ctx context.Context, t *swarmv1.Task, c *conta
 	if err := e.joinEngines(ctx, t, c, moving); err != nil {
 		return err
 	}
+	e.processes.EndExpectation(t.GetId())
 	return engineError(ctx, e.engine.startContainer(ctx, c.ID))
 }
 
@@ -322,6 +324,7 @@ func (e *Executor) stop(ctx context.Context, t *swarmv1.Task, id string) error {
 // Remove removes the task's container, its anonymous volumes unless they are kept, its files, and networks and
 // substitute volumes that are no longer used.
 func (e *Executor) Remove(ctx context.Context, t *swarmv1.Task) error {
+	defer e.processes.Forget(t.GetId())
 	if t.GetSpec().GetAttachment() != nil {
 		return e.networks.removeUnused(ctx)
 	}

@@ -211,10 +211,11 @@ func (in survey) hasAllData(l *localvolume.Lease, s *localvolume.Standby, p *dat
 }
 
 // CheckDue returns the standby that an automatic failover of a volume may install, or the reason why there is none. After the
-// loss of the home, the lease must have expired. With any other cause, the failover itself revokes it.
+// loss of the home or of its engine, the lease must have expired. With any other cause, the failover itself revokes it.
 func CheckDue(v *store.View, volume string, cause localvolume.FailoverCause) (*localvolume.Standby, error) {
 	l := records.LeaseOf(v, volume)
-	if l == nil || cause == localvolume.HomeLost && l.State != localvolume.Expired {
+	followsWait := cause == localvolume.HomeLost || cause == localvolume.NoEngine
+	if l == nil || followsWait && l.State != localvolume.Expired {
 		return nil, records.Conflict("the lease has changed")
 	}
 	_, ended := PlanLeases(v) // the leader may not have seen yet that a user has turned the failover off

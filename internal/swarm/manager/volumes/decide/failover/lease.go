@@ -174,10 +174,10 @@ func PlanLeases(v *store.View) (changed, ended []*localvolume.Lease) {
 	return changed, ended
 }
 
-// nextState revokes a lease whose home is lost or being left, and lets a home that has returned hold it again.
+// nextState revokes a lease whose home is lost, stalled or being left, and lets a home that has returned hold it again.
 func nextState(v *store.View, l *localvolume.Lease) localvolume.LeaseState {
 	home := v.Nodes.Get(l.Home.ID)
-	isLeft := isBeingLeft(v, l)
+	isLeft := isBeingLeft(v, l) || IsStalled(v, l)
 	switch {
 	case l.State == localvolume.Held && (tasks.NodeDown(home) || isLeft):
 		return localvolume.Revoked
@@ -185,6 +185,12 @@ func nextState(v *store.View, l *localvolume.Lease) localvolume.LeaseState {
 		return localvolume.Held
 	}
 	return l.State
+}
+
+// IsStalled reports whether the home of a lease is up, but cannot serve: a task must be started, and the engine is not there.
+func IsStalled(v *store.View, l *localvolume.Lease) bool {
+	home := v.Nodes.Get(l.Home.ID)
+	return !tasks.NodeDown(home) && extension.HasStalledLease(home.GetDescription(), l.ID)
 }
 
 // isBeingLeft reports whether a failover has begun to stop the home of a lease, which may be alive.

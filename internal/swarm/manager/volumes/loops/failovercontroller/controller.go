@@ -59,13 +59,17 @@ type stage struct {
 	isEnding bool
 	// hasBrokenDisk is set for a held lease whose home cannot write to the data.
 	hasBrokenDisk bool
+	// isStalled is set for an expired lease whose home is up, but cannot serve without its engine.
+	isStalled bool
 }
 
 func stageOf(v *store.View, l *localvolume.Lease) stage {
 	isEnding := l.State == localvolume.Held && failover.CheckLeaseRenewal(v, l) != nil
 	hasBrokenDisk := l.State == localvolume.Held && extension.HasBrokenDisk(v.Nodes.Get(l.Home.ID).GetDescription(), l.ID)
+	isStalled := l.State == localvolume.Expired && failover.IsStalled(v, l)
 	return stage{
 		leaseID: l.ID, state: l.State, length: l.Length, formerLength: l.FormerLength, isEnding: isEnding, hasBrokenDisk: hasBrokenDisk,
+		isStalled: isStalled,
 	}
 }
 
@@ -153,6 +157,9 @@ func (c Controller) advance(ctx context.Context, at stage, l *localvolume.Lease)
 	if at.hasBrokenDisk {
 		step = c.failOverFor(localvolume.BrokenDisk)
 	}
+	if at.isStalled {
+		step = c.failOverFor(localvolume.NoEngine)
+	}
 	if at.isEnding {
 		step = c.end
 	}
@@ -169,9 +176,9 @@ func (c Controller) advance(ctx context.Context, at stage, l *localvolume.Lease)
 
 // confirm lets both nodes read a new lease, or a new length. Each fence of the home then has that length.
 func (c Controller) confirm(ctx context.Context, l *localvolume.Lease) error {
-	_, witnessErr := c.Engines.ReadLeases(ctx, l.Witness.ID)
+	_, witnessErr := c.Engines.ReadLeases(ctx, l.Witness.ID, l.ID)
 	// Ask the home even if the witness has failed: a node without leases does not look for new ones by itself.
-	_, homeErr := c.Engines.ReadLeases(ctx, l.Home.ID)
+	_, homeErr := c.Engines.ReadLeases(ctx, l.Home.ID, l.ID)
 	if err := cmp.Or(witnessErr, homeErr); err != nil {
 		return err
 	}
@@ -186,7 +193,7 @@ func (c Controller) confirm(ctx context.Context, l *localvolume.Lease) error {
 // notifyWitness lets the witness read a held lease. After a revocation it does not vouch until then, so the loss of the
 // majority would stop the home.
 func (c Controller) notifyWitness(ctx context.Context, l *localvolume.Lease) error {
-	_, _ = c.Engines.ReadLeases(ctx, l.Witness.ID) // it also asks by itself, some seconds later
+	_, _ = c.Engines.ReadLeases(ctx, l.Witness.ID, l.ID) // it also asks by itself, some seconds later
 	if l.Error == "" {
 		return nil
 	}
@@ -196,7 +203,7 @@ func (c Controller) notifyWitness(ctx context.Context, l *localvolume.Lease) err
 // end removes a held lease that fails failover.CheckLeaseRenewal, once its home has shown that it is alive. The state of
 // the node does not show that: a dead node counts as ready for some seconds, and for longer after an election.
 func (c Controller) end(ctx context.Context, l *localvolume.Lease) error {
-	if _, err := c.Engines.ReadLeases(ctx, l.Home.ID); err != nil {
+	if _, err := c.Engines.ReadLeases(ctx, l.Home.ID, l.ID); err != nil {
 		return err
 	}
 	return c.Store.Update(ctx, func(tx *store.Tx) error {
@@ -212,7 +219,7 @@ func (c Controller) end(ctx context.Context, l *localvolume.Lease) error {
 func (c Controller) expire(ctx context.Context, l *localvolume.Lease) error {
 	// A former leader has granted only what was asked for before this one was elected.
 	askedLeader := c.Asked.Last(l.Home.ID, c.began)
-	report, err := c.Engines.ReadLeases(ctx, l.Witness.ID)
+	report, err := c.Engines.ReadLeases(ctx, l.Witness.ID, l.ID)
 	if err != nil {
 		return err
 	}

@@ -1,8 +1,11 @@
 package volumecontroller_test
 
 import (
+	"slices"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
@@ -70,6 +73,36 @@ func TestBrokenDisk_stopsNothingWhileTheStandbyCannotTakeOver(t *testing.T) {
 		s.wantHome(time.Minute, "n1")
 		if s.wanted("db")[0].GetId() != writer {
 			s.Error("the writer was stopped")
+		}
+	})
+}
+
+func (s *swarm) setStalled(isStalled bool) {
+	plugin := extension.StalledLeasePlugin(records.LeaseOf(s.store.View(), "data").ID)
+	s.describeAs("n1", func(d *swarmv1.NodeDescription) {
+		d.Engine.Plugins = slices.DeleteFunc(d.Engine.Plugins, func(p *swarmv1.PluginDescription) bool { return proto.Equal(p, plugin) })
+		if isStalled {
+			d.Engine.Plugins = append(d.Engine.Plugins, plugin)
+		}
+	})
+}
+
+func TestStalledLease_failsOverAfterTheWaitUnlessTheEngineReturns(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.leasedDatabase()
+		s.stuck = true
+		s.setStalled(true)
+		s.wantHome(40*time.Second, "n1")
+		if tasksite.LeasesFor(s.store.View(), "n1").GetHeld()[0].GetValid() {
+			s.Error("the managers still renew the lease")
+		}
+		s.setStalled(false)
+		s.wantHome(2*time.Minute, "n1")
+		s.setStalled(true)
+		s.wantHome(localvolume.LeaseTime, "n1")
+		s.wantHome(10*time.Second, "n2")
+		if all := records.Failovers(s.store.View()); len(all) != 1 || all[0].Cause != localvolume.NoEngine {
+			s.Errorf("the failovers are %+v", all)
 		}
 	})
 }

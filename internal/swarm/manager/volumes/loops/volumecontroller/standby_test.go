@@ -125,7 +125,7 @@ func (e *engines) RemoveStandby(_ context.Context, s *localvolume.Standby) error
 	return e.on(s.Node.ID, func(d *disk) { delete(d.standbys, s.ID) })
 }
 
-func (e *engines) ReadLeases(_ context.Context, node string) (report localvolume.LeaseReport, err error) {
+func (e *engines) ReadLeases(_ context.Context, node, _ string) (report localvolume.LeaseReport, err error) {
 	err = e.on(node, func(d *disk) {
 		report.Vouched = maps.Clone(d.vouched)
 		report.Silence = map[string]time.Duration{}
