@@ -8,6 +8,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
@@ -85,6 +86,12 @@ func (n *Node) CheckQuorum() error {
 func (n *Node) HasNetwork(name string) bool {
 	s := n.Store()
 	return s != nil && s.View().Networks.ByName(name) != nil
+}
+
+// HasStack reports whether the store of this node's manager has a service of that stack.
+func (n *Node) HasStack(name string) bool {
+	s := n.Store()
+	return s != nil && control.HasStack(s.View(), name)
 }
 
 // Secret returns a secret with its data from the store of this node's manager, or nil.

@@ -160,6 +160,9 @@ func (p *Proxy) route(w http.ResponseWriter, r *http.Request) {
 	}
 	err := cmp.Or(p.checkVersion(r), p.checkAllEngines(path))
 	if err == nil {
+		err = p.refuseCompose(r, path)
+	}
+	if err == nil {
 		err = answer(w, r)
 	}
 	if err != nil {

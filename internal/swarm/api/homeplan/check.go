@@ -61,7 +61,7 @@ func (p *planner) checkPath(d *dataItem) {
 	case !takesTasks || !suits(n, d.services...):
 		p.refuse("%s must be on %s, which must be ready and active, and meet the constraints of its services", d.name, d.home)
 	case found.Writer != "" && len(d.writers) > 0 && !d.isRecorded():
-		p.refuse("the container %s on %s writes to %s; stop it first, as with docker compose down", found.Writer, d.home, d.name)
+		p.refuse("the container %s on %s writes to %s; stop it first, with docker stop or docker compose down", found.Writer, d.home, d.name)
 	case d.isRecorded() && isMissing(found) && d.record.Created:
 		p.refuse("%s has vanished from %s; mount its disk, deploy from the project's new folder on that node, or, "+
 			"to start empty, run skep volume give-up %[1]s", d.name, d.home)

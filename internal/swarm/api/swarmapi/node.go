@@ -45,6 +45,8 @@ type Node interface {
 	CheckQuorum() error
 	// HasNetwork reports whether this node's own store has a network with that name. The store may be behind.
 	HasNetwork(name string) bool
+	// HasStack reports whether this node's own store has a service of that stack. The store may be behind.
+	HasStack(name string) bool
 	// Secret returns a secret with its data from this node's own store, or nil.
 	Secret(id string) *swarmv1.Secret
 	// CurrentView returns all that the leader has committed, with the data of secrets.

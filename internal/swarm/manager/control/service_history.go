@@ -14,7 +14,7 @@ func (s *Server) removeHistory(ctx context.Context, stack string) {
 	for _, record := range historyOf(s.store.View(), stack) {
 		hasEnded := false
 		err := s.update(ctx, func(tx *store.Tx) error {
-			hasEnded = !hasService(tx.View, stack)
+			hasEnded = !HasStack(tx.View, stack)
 			if current := tx.Resources.Get(record.GetId()); hasEnded && current != nil {
 				return tx.Delete(current)
 			}
@@ -42,7 +42,8 @@ func historyOf(view *store.View, stack string) (all []*swarmv1.Resource) {
 	return all
 }
 
-func hasService(view *store.View, stack string) bool {
+// HasStack reports whether a stack has a service.
+func HasStack(view *store.View, stack string) bool {
 	for service := range view.Services.Unordered() {
 		if service.GetSpec().GetAnnotations().GetLabels()[swarmv1.LabelStack] == stack {
 			return true

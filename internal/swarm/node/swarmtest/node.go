@@ -147,6 +147,9 @@ func (b notifyingStream) RecvMsg(m any) error {
 	return err
 }
 
+// HasStack implements swarmapi.Node.
+func (n *Node) HasStack(name string) bool { return control.HasStack(n.Store.View(), name) }
+
 // HasNetwork implements swarmapi.Node.
 func (n *Node) HasNetwork(name string) bool { return n.Store.View().Networks.ByName(name) != nil }
 
