@@ -156,8 +156,8 @@ check-release: setup-clients ## the release script, the client's code for macOS 
 	go run ./test/typecheck windows/amd64 ./cmd/skep
 	@if [ -x "$(ACTIONLINT)" ]; then "$(ACTIONLINT)" .github/workflows/*; else echo "skipped: actionlint needs micromamba"; fi
 
-released: ## builds the first and the last release, from which tests upgrade
-	@for release in $$(sed -n '1p;$$p' test/upgrade/released.txt); do scripts/released.sh $$release || exit; done
+released: ## builds the releases from which tests upgrade: the first, the last, and one with a crash
+	@for release in $$(sed -n '1p;$$p' test/upgrade/released.txt) 22edb557; do scripts/released.sh $$release || exit; done
 
 durations: ## of the packages and tests of the last run, slowest first
 	@go run ./test/durations bin/test-*.json

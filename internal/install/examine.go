@@ -48,18 +48,32 @@ func Examine(ctx context.Context, hosts []*Host, network netip.Prefix) (*Survey,
 }
 
 func (h *Host) examine(ctx context.Context) error {
+	if err := h.readFacts(ctx); err != nil {
+		return err
+	}
+	return h.askDaemon(ctx)
+}
+
+// readFacts sets Facts, and refuses a system that skep cannot use.
+func (h *Host) readFacts(ctx context.Context) error {
 	facts, err := h.System.Survey(ctx)
 	if err != nil {
 		return err
 	}
 	h.Facts = facts
-	if err := checkSystem(facts); err != nil {
-		return err
-	}
-	if !facts.RunsDaemon {
+	return checkSystem(facts)
+}
+
+// askDaemon sets Swarm, if skep runs.
+func (h *Host) askDaemon(ctx context.Context) error {
+	if !h.Facts.RunsDaemon {
 		return nil
 	}
-	if err := h.readSwarmInfo(ctx); err != nil {
+	err := h.readSwarmInfo(ctx)
+	if err != nil && h.Facts.IsCrashing {
+		return fmt.Errorf("skep %s does not stay up; journalctl -u skep-daemon there says why, and newer packages replace it", h.Facts.Skep)
+	}
+	if err != nil {
 		return fmt.Errorf("skep does not answer (%w); journalctl -u skep-daemon there says why", err)
 	}
 	if h.Swarm.LocalNodeState == swarm.LocalNodeStateLocked {

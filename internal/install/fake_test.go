@@ -60,6 +60,9 @@ type fakeMachine struct {
 	downUntil, failsAt time.Time
 	// failsAfter is the time for which skep still works after an upgrade. With 0, it keeps working.
 	failsAfter time.Duration
+	// crashesAt is when skep begins to crash, until it is replaced. crashesAsLeader sets it once the managers have a majority.
+	crashesAt       time.Time
+	crashesAsLeader bool
 }
 
 // newSite returns a site with the bare machines n1, n2 and so on. Each has a public address, and then a private one.
@@ -100,7 +103,11 @@ func (s *site) plan(version packagedir.Version, names string) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Decide(survey, &packagedir.Set{Dir: "packages", Version: version, Files: map[packagedir.Kind]string{debian: string(version)}})
+	return Decide(survey, packagesOf(version))
+}
+
+func packagesOf(version packagedir.Version) *packagedir.Set {
+	return &packagedir.Set{Dir: "packages", Version: version, Files: map[packagedir.Kind]string{debian: string(version)}}
 }
 
 func (s *site) hosts(names string) []*Host {
@@ -116,6 +123,15 @@ func (s *site) hosts(names string) []*Host {
 // install makes a plan, and applies it. Afterwards, changes has only the changes of this run.
 func (s *site) install(version packagedir.Version, names string) error {
 	s.changes = nil
+	_, rescue, err := ExamineOrRescue(s.t.Context(), s.hosts(names), netip.Prefix{}, packagesOf(version))
+	if err != nil {
+		return err
+	}
+	if rescue != nil {
+		if err := rescue.Apply(s.t.Context(), func(string) {}); err != nil {
+			return err
+		}
+	}
 	plan, err := s.plan(version, names)
 	if err != nil {
 		return err
@@ -178,13 +194,34 @@ func (m *fakeMachine) change(kind string, apply func() error) error {
 
 func (m *fakeMachine) answers() bool {
 	hasFailed := !m.failsAt.IsZero() && !time.Now().Before(m.failsAt)
-	return m.facts.RunsDaemon && !time.Now().Before(m.downUntil) && !hasFailed
+	return m.facts.RunsDaemon && !time.Now().Before(m.downUntil) && !hasFailed && !m.isCrashing()
+}
+
+func (m *fakeMachine) isCrashing() bool {
+	return !m.crashesAt.IsZero() && !time.Now().Before(m.crashesAt)
+}
+
+// hasMajority reports whether more than half of the managers answer.
+func (s *site) hasMajority() bool {
+	lead := 0
+	for _, m := range s.machines {
+		switch {
+		case !m.info.ControlAvailable:
+		case m.answers():
+			lead++
+		default:
+			lead--
+		}
+	}
+	return lead > 0
 }
 
 func (m *fakeMachine) Survey(context.Context) (machine.Facts, error) {
 	m.site.mu.Lock()
 	defer m.site.mu.Unlock()
-	return m.facts, nil
+	facts := m.facts
+	facts.IsCrashing = m.isCrashing()
+	return facts, nil
 }
 
 func (m *fakeMachine) Probe(_ context.Context, addresses []netip.Addr, _ []uint16) (map[netip.Addr]netip.Addr, error) {
@@ -217,10 +254,15 @@ func (m *fakeMachine) InstallSkep(_ context.Context, _ packagedir.Format, path s
 			return nil
 		}
 		for _, other := range m.site.machines {
-			if other.facts.HasIdentity && !other.answers() {
+			if other.facts.HasIdentity && !other.answers() && !m.isCrashing() {
 				m.site.t.Errorf("skep restarts on %s while it is down on %s", m.facts.Hostname, other.facts.Hostname)
 			}
+			if other.crashesAsLeader {
+				other.crashesAsLeader = false
+				other.crashesAt = time.Now().Add(restartTime + 2*time.Second)
+			}
 		}
+		m.crashesAt = time.Time{}
 		m.downUntil = time.Now().Add(restartTime)
 		if m.failsAfter > 0 {
 			m.failsAt = time.Now().Add(m.failsAfter)
@@ -328,6 +370,9 @@ func (m *fakeMachine) read(call func()) error {
 	defer m.site.mu.Unlock()
 	if !m.answers() || !m.info.ControlAvailable {
 		return errNoAnswer
+	}
+	if !m.site.hasMajority() {
+		return errors.New("the swarm has no leader")
 	}
 	call()
 	return nil

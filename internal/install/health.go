@@ -26,7 +26,7 @@ const (
 
 // awaitReturn waits until a member that has restarted answers, and the swarm is healthy with it.
 func (r run) awaitReturn(ctx context.Context, step *Step) error {
-	check := func(ctx context.Context) error {
+	return awaitTwice(ctx, func(ctx context.Context) error {
 		if err := step.Host.readSwarmInfo(ctx); err != nil {
 			return fmt.Errorf("skep does not answer: %w", err)
 		}
@@ -34,7 +34,11 @@ func (r run) awaitReturn(ctx context.Context, step *Step) error {
 			return errLocked
 		}
 		return r.checkHealth(ctx)
-	}
+	})
+}
+
+// awaitTwice waits until a check succeeds, and again after settleTime.
+func awaitTwice(ctx context.Context, check func(context.Context) error) error {
 	if err := await(ctx, check); err != nil {
 		return err
 	}

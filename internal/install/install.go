@@ -1,7 +1,8 @@
 // Package install makes a swarm of machines that it reaches over SSH, and keeps it complete and up to date.
 //
 // A run has three parts. [Examine] reads the facts of all machines and of their swarm. [Decide] compares them with what
-// should be there, and returns a plan. [Plan.Apply] carries that out. Only the last part changes a machine.
+// should be there, and returns a plan. [Plan.Apply] carries that out. Only the last part changes a machine. If skep does
+// not stay up on a machine, a [Rescue] comes before all three.
 //
 // The package stores nothing about earlier runs: the machines themselves show what is left to do. That is why an
 // interrupted run can be repeated, and why each run needs all machines of the swarm.

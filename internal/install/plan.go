@@ -77,7 +77,7 @@ func (s *Survey) stepFor(h *Host, version packagedir.Version, firewall machine.F
 	step := &Step{
 		Host: h, Name: s.nameOf(h), Address: s.Addresses[h], IsDrained: h.RunsNoTasks,
 		NeedsTools:   len(h.Facts.Missing) > 0 || !h.Facts.IsDockerEnabled,
-		NeedsPackage: h.Facts.Skep != version || !h.Facts.IsSkepComplete,
+		NeedsPackage: h.needsPackage(version),
 	}
 	if n := s.nodeOf(h); n != nil {
 		step.IsMember = true
@@ -89,6 +89,10 @@ func (s *Survey) stepFor(h *Host, version packagedir.Version, firewall machine.F
 		step.Firewall = &firewall
 	}
 	return step
+}
+
+func (h *Host) needsPackage(version packagedir.Version) bool {
+	return h.Facts.Skep != version || !h.Facts.IsSkepComplete
 }
 
 // chooseManagers keeps all managers, and adds others up to wantedManagers: first hosts that were named to run no tasks, and then

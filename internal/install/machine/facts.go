@@ -1,11 +1,13 @@
 package machine
 
 import (
+	"fmt"
 	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/skep/skep/internal/install/packagedir"
 	"github.com/skep/skep/internal/lib/words"
@@ -44,6 +46,9 @@ type Facts struct {
 	IsSkepComplete bool
 	// RunsDaemon and RunsManage are set if skep daemon or skep manage has skep's socket.
 	RunsDaemon, RunsManage bool
+	// IsCrashing is set if skep daemon does not stay up: systemd has given up on it, or has had to restart it within crashMemory.
+	// It implies RunsDaemon.
+	IsCrashing bool
 	// HasIdentity is set if the machine has the certificate of a node.
 	HasIdentity bool
 	// IsSocketOn is set after skep socket on.
@@ -131,6 +136,8 @@ func parseFacts(output string) Facts {
 	if status := value("package"); status != "config-files" && status != "not-installed" {
 		f.Skep = packagedir.Version(value("skep"))
 	}
+	f.IsCrashing = isCrashing(value("service"))
+	f.RunsDaemon = f.RunsDaemon || f.IsCrashing
 	version, swarmState, _ := strings.Cut(value("engine"), " ")
 	f.EngineVersion = version
 	f.IsInDockerSwarm = swarmState != "" && swarmState != "inactive"
@@ -148,6 +155,28 @@ func parseFacts(output string) Facts {
 		}
 	}
 	return f
+}
+
+// crashMemory is how long skep daemon must run after a crash until it counts as staying up.
+const crashMemory = 5 * time.Minute
+
+// isCrashing reads a line such as "enabled running 3 12". It has the unit's file state and its substate, the number of automatic
+// restarts, and the seconds since the last start.
+func isCrashing(line string) bool {
+	var fileState, state string
+	var restarts, seconds int
+	if _, err := fmt.Sscan(line, &fileState, &state, &restarts, &seconds); err != nil {
+		return false
+	}
+	switch {
+	case strings.Contains(state, "auto-restart"):
+		return true
+	case state == "failed":
+		return fileState == "enabled"
+	case state == "dead":
+		return false
+	}
+	return restarts > 0 && time.Duration(seconds)*time.Second < crashMemory
 }
 
 // parseAddresses reads lines such as "eth0 192.0.2.1/24". An address with a peer has no prefix length.

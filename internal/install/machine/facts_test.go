@@ -60,6 +60,26 @@ func TestParseFacts_knowsRemovedAndHalfInstalledPackages(t *testing.T) {
 	}
 }
 
+func TestParseFacts_knowsASkepThatDoesNotStayUp(t *testing.T) {
+	for line, want := range map[string]bool{
+		"enabled running 0 3":             false,
+		"enabled running 7 3":             true,
+		"enabled start 7 0":               true,
+		"enabled running 7 3600":          false,
+		"enabled auto-restart 0 3600":     true,
+		"enabled auto-restart-queued 0 1": true,
+		"enabled failed 5 86400":          true,
+		"disabled failed 5 3":             false,
+		"enabled dead 5 3":                false,
+		" dead 0 3":                       false,
+	} {
+		f := parseFacts("service " + line)
+		if f.IsCrashing != want || f.RunsDaemon != want {
+			t.Errorf("%q gives IsCrashing %v and RunsDaemon %v, want %v", line, f.IsCrashing, f.RunsDaemon, want)
+		}
+	}
+}
+
 func FuzzParseFacts(f *testing.F) {
 	f.Add(surveyOutput)
 	f.Add("hostname \x1b[2Jn1\nfree /usr -1\naddress eth0 fe80::1%$(id)/64\n")

@@ -106,7 +106,7 @@ func (m *Machine) InstallTools(ctx context.Context, format packagedir.Format, to
 	})
 }
 
-// InstallSkep uploads and installs a package. If skep daemon runs, it restarts.
+// InstallSkep uploads and installs a package. If skep daemon runs or has failed, it restarts.
 func (m *Machine) InstallSkep(ctx context.Context, format packagedir.Format, path string) error {
 	if err := m.upload(ctx, path); err != nil {
 		return fmt.Errorf("upload %s: %w", path, err)

@@ -43,6 +43,10 @@ if has docker && is_active docker.service; then
 fi
 if is_active skep.socket; then echo "manage"; fi
 if is_active skep-daemon.socket || is_active skep-daemon.service; then echo "daemon"; fi
+daemon_property() { TZ=UTC systemctl show --value --property "$1" skep-daemon.service; }
+if started=$(date -d "$(daemon_property ExecMainStartTimestamp)" +%s 2>/dev/null); then
+	echo "service $(daemon_property UnitFileState) $(daemon_property SubState) $(daemon_property NRestarts) $(($(date +%s) - started))"
+fi
 if [ -n "$(ls /var/lib/skep/certificates 2>/dev/null)" ]; then echo "identity"; fi
 if [ -n "${SUDO_USER:-}" ] && ! id -nG -- "$SUDO_USER" | tr ' ' '\n' | grep -qx docker; then echo "needs-group"; fi
 
