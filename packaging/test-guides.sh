@@ -113,7 +113,7 @@ remove_machine() {
 	before=$(rows shop)
 	run $laptop 'skep drain n4'
 	run 4 'docker swarm leave'
-	await run $laptop 'docker node rm n4'
+	await run $laptop 'docker --context skep node rm n4'
 	run $laptop 'skep install root@n1.example.com root@n2.example.com root@n3.example.com'
 	! on 4 timeout 3 bash -c '</dev/tcp/192.0.2.1/2377' || fail "n4 still reaches n1"
 	run 4 'apt-get purge -y -qq skep >/dev/null; test -z "$(nft list tables | grep skep; find /etc/systemd -name "skep-firewall*")"'
@@ -144,7 +144,7 @@ shut_machines_down() {
 }
 
 use_laptop() {
-	run $laptop 'skep doctor; docker node ls'
+	run $laptop 'skep doctor; docker --context skep node ls; test -z "$(grep -s currentContext .docker/config.json)"'
 	update Hello Welcome
 
 	run $laptop 'skep ui >background.log 2>&1 & echo $! >background.pid'

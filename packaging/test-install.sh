@@ -121,7 +121,7 @@ copy_is_newer_than() {
 
 check_when_one_of_two_machines_dies() {
 	await serves_data 2 2
-	run $laptop 'docker node ls'
+	run $laptop 'docker --context skep node ls'
 	boot 1
 	run 1 'docker swarm leave --force'
 	echo "== runs that are interrupted"

@@ -77,7 +77,7 @@ func Run(ctx context.Context, args []string, streams Streams) int {
 		return nil
 	}
 	cmd, err := execute(ctx, root, args)
-	status := report(streams.Err, err)
+	status := report(streams.Err, explained(cmd, err))
 	if err != nil && !isAccepted || errors.As(err, &command.UsageError{}) {
 		usage := cmd.UseLine()
 		if cmd.HasSubCommands() {
@@ -105,6 +105,14 @@ func checkExperimental(cmd *cobra.Command) error {
 		return nil
 	}
 	return cmd.FlagErrorFunc()(cmd, errors.New("--experimental is only for skep manage and skep daemon"))
+}
+
+// explained adapts the text of a command's error to the API that the command has used. err may be nil.
+func explained(cmd *cobra.Command, err error) error {
+	if err == nil || errors.As(err, &command.ExitError{}) {
+		return err
+	}
+	return errors.New(command.Explain(cmd, err))
 }
 
 // report prints the error of a command, if there is one to print, and returns the exit status.
@@ -138,6 +146,7 @@ To make a swarm by hand instead, install the package on each machine, and as roo
   docker swarm join-token manager   prints a line to paste on two others
 
 Keep your tools: docker exec, logs and ps reach the containers of all machines.
+On your laptop, docker needs --context skep for that.
 
 Flags can be written with one dash or two: -strategy binpack is the same as
 --strategy binpack.`,

@@ -9,8 +9,6 @@ import (
 	"github.com/skep/skep/internal/install/rootshell"
 )
 
-const descriptionPrefix = "skep swarm "
-
 // ContextHost returns the host that a docker context is to lead to: the one that it has, if that is a manager.
 //
 // It refuses a context that leads to another swarm. The usual cause is a user who names only the machine to add, and would get
@@ -33,17 +31,21 @@ func (p *Plan) ContextHost(c *dockerhost.Context) (string, error) {
 
 // ContextDescription returns the description of the swarm's docker context. It identifies the swarm even after the context's
 // machine has been removed.
-func (p *Plan) ContextDescription() string { return descriptionPrefix + p.SwarmID }
+func (p *Plan) ContextDescription() string { return dockerhost.SwarmDescription + p.SwarmID }
 
-// DefaultContext returns the docker context for a user who has named none: the current one if an earlier run has made it, and
-// otherwise the one named skep.
+// DefaultContext returns the docker context for a user who has named none: the one that skep's other commands use, if an earlier
+// run has made it, and otherwise the one named skep.
 func DefaultContext(getenv func(string) string) (*dockerhost.Context, error) {
-	endpoint, err := dockerhost.Find(dockerhost.Options{Getenv: getenv})
-	if err == nil {
+	endpoint, findErr := dockerhost.Find(dockerhost.Options{Getenv: getenv})
+	if findErr == nil {
 		current, err := dockerhost.ReadContext(endpoint.Context, getenv)
-		if err == nil && strings.HasPrefix(current.Description, descriptionPrefix) {
+		if err == nil && strings.HasPrefix(current.Description, dockerhost.SwarmDescription) {
 			return current, nil
 		}
 	}
-	return dockerhost.ReadContext("skep", getenv)
+	usual, err := dockerhost.ReadContext(dockerhost.SwarmContext, getenv)
+	if err == nil && usual.Host == "" && findErr != nil {
+		return nil, findErr // one of several swarms may be meant, which must not get a second context
+	}
+	return usual, err
 }

@@ -166,6 +166,30 @@ func TestDefaultContext_isTheCurrentOneOnlyIfARunHasMadeIt(t *testing.T) {
 	}
 }
 
+func TestDefaultContext_isTheOnlySwarmAndNoGuess(t *testing.T) {
+	env := map[string]string{"DOCKER_CONFIG": t.TempDir()}
+	getenv := func(name string) string { return env[name] }
+	save := func(name string) {
+		c, err := dockerhost.ReadContext(name, getenv)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Host = "ssh://" + name
+		c.Description = dockerhost.SwarmDescription + name
+		if err := c.Save(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	save("prod")
+	got, err := DefaultContext(getenv)
+	if err != nil || got.Name != "prod" {
+		t.Errorf("got %+v and the error %v, want prod", got, err)
+	}
+	save("staging")
+	_, err = DefaultContext(getenv)
+	wantError(t, err, "prod, staging", "--context")
+}
+
 func TestContextHost_leadsToAManagerOfThisSwarm(t *testing.T) {
 	inVirtualTime(t, "four machines", 4, func(t *testing.T, s *site) {
 		s.mustInstall(newVersion, "n1 n2 n3 n4")

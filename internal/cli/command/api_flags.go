@@ -2,7 +2,6 @@ package command
 
 import (
 	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -11,27 +10,29 @@ import (
 )
 
 // APIHelp describes the flags of AddAPIFlags in the help of a command.
-const APIHelp = `The command connects to the same Docker API as docker: that of --host, $DOCKER_HOST,
---context, $DOCKER_CONTEXT or docker context use. If none is set, it uses skep daemon on
-this machine.`
+const APIHelp = `The command connects to the Docker API of --host, --context, $DOCKER_HOST,
+$DOCKER_CONTEXT or docker context use. If none is set, or the current context is that of
+a local engine such as Docker Desktop, it uses skep daemon on this machine, or else the
+only swarm among the docker contexts.`
 
 // AddAPIFlags adds the flags that name the Docker API of a command.
 func AddAPIFlags(cmd *cobra.Command) {
 	cmd.Flags().StringP("host", "H", "",
 		"`ADDRESS` of a Docker API: unix://, tcp:// or ssh:// (default: $DOCKER_HOST, then the docker context)")
 	cmd.Flags().String("context", "",
-		"`NAME` of a docker context (default: $DOCKER_CONTEXT, then that of docker context use)")
+		"`NAME` of a docker context (default: $DOCKER_CONTEXT, then that of docker context use, then the only swarm)")
 }
 
 // Connect returns a client of the API that the flags of AddAPIFlags and the environment name. The caller closes it.
 func Connect(cmd *cobra.Command, getenv func(string) string) (*skepclient.Client, error) {
 	endpoint, err := dockerhost.Find(dockerhost.Options{
 		Host: cmd.Flag("host").Value.String(), Context: cmd.Flag("context").Value.String(),
-		Getenv: getenv, Socket: strings.TrimPrefix(DefaultDaemonHost, "unix://"),
+		Getenv: getenv, Socket: DaemonSocket,
 	})
 	if err != nil {
 		return nil, err
 	}
+	useEndpoint(cmd, endpoint)
 	return skepclient.Connect(endpoint)
 }
 

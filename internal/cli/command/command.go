@@ -15,7 +15,9 @@ import (
 
 const (
 	// DefaultDaemonHost differs from the engine's own socket, which the engine keeps.
-	DefaultDaemonHost = "unix:///run/skep.sock"
+	DefaultDaemonHost = "unix://" + DaemonSocket
+	// DaemonSocket is the path in DefaultDaemonHost.
+	DaemonSocket = "/run/skep.sock"
 	// ControlSocket is the name of a manager's control socket in its state directory.
 	ControlSocket = "control.sock"
 )

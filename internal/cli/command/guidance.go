@@ -12,7 +12,7 @@ import (
 // This file tells users who type a command of docker, or mix up the two products, what they meant.
 
 // SocketHint follows the advice to run a command of docker.
-const SocketHint = "docker talks to skep after skep socket on, or with -H " + DefaultDaemonHost
+const SocketHint = "on a node, docker talks to skep after skep socket on, or with -H " + DefaultDaemonHost
 
 // unknownCommand returns the error for args that name no command of root.
 func unknownCommand(root *cobra.Command, args []string) error {

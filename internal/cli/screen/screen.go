@@ -32,18 +32,25 @@ func New(out io.Writer) Screen {
 	}
 	s.Colored = os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 	s.Width = Columns
-	if file, isFile := out.(*os.File); isFile {
-		if width, _, err := term.GetSize(int(file.Fd())); err == nil && width > 0 {
-			s.Width = width
-		}
+	if width, _, err := term.GetSize(int(fileOf(out).Fd())); err == nil && width > 0 {
+		s.Width = width
 	}
 	return s
 }
 
 // IsTerminal reports whether a reader or writer is a terminal.
 func IsTerminal(stream any) bool {
-	file, isFile := stream.(*os.File)
-	return isFile && term.IsTerminal(int(file.Fd()))
+	file := fileOf(stream)
+	return file != nil && term.IsTerminal(int(file.Fd()))
+}
+
+// fileOf returns the file of a reader or writer, or nil.
+func fileOf(stream any) *os.File {
+	if w, hasFlags := stream.(*dockerFlagWriter); hasFlags {
+		stream = w.out
+	}
+	file, _ := stream.(*os.File)
+	return file
 }
 
 // Color is the code of a colour in a terminal. The zero value is none.
@@ -69,7 +76,7 @@ func (s Screen) Paint(color Color, text string) string {
 func (s Screen) Paragraph(prefix, text string) {
 	lines := []string{text}
 	if s.Width > 0 {
-		lines = Wrap(text, s.Width-widthOf(prefix))
+		lines = Wrap(s.withDockerFlags(text), s.Width-widthOf(prefix))
 	}
 	for _, line := range lines {
 		fmt.Fprintln(s, prefix+line)

@@ -45,7 +45,7 @@ func (t *Table) Flush() error {
 	}
 	var out strings.Builder
 	var rows [][]string
-	for line := range strings.Lines(t.text.String()) {
+	for line := range strings.Lines(t.screen.withDockerFlags(t.text.String())) {
 		line = strings.TrimSuffix(line, "\n")
 		if strings.Contains(line, "\t") {
 			rows = append(rows, strings.Split(line, "\t"))

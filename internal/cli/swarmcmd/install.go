@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -46,10 +45,10 @@ and restic from the distribution if they are missing, and skep's package. It pre
 skep's ports only to these machines. Up to three of them become managers. It stops no container.
 
 Running it again does what is missing: it adds machines, promotes managers, and upgrades skep on one machine after the other,
-the leader last. It stops at the first machine that does not come back healthy.
+the leader last. It stops at the first machine that does not come back healthy. A skep that does not stay up is replaced first.
 
 A machine is [USER@]HOST[:PORT]. The command logs in with your ssh, as root or as a user with sudo. It makes a docker context for
-the swarm, and ends with skep status.`,
+the swarm, and ends with skep status. It does not change the current context, so docker and Compose stay on this computer.`,
 		Example: `  skep install root@n1.example.com root@n2.example.com root@n3.example.com
   skep install admin@n1 admin@n2 --no-tasks admin@small`,
 		Args: cobra.MinimumNArgs(1),
@@ -59,7 +58,7 @@ the swarm, and ends with skep status.`,
 	flags.StringVar(&f.packages, "packages", "",
 		"`DIRECTORY` with skep's packages (default: bin/packages, the current directory, or beside this program)")
 	flags.StringVar(&f.context, "context", "",
-		"`NAME` of the docker context for the swarm (default: the current one if this command has made it, or skep)")
+		"`NAME` of the docker context for the swarm (default: the one in use if this command has made it, or skep)")
 	flags.StringVar(&f.network, "network", "", "use the addresses in this `SUBNET` for new machines, such as 10.0.0.0/24")
 	flags.StringArrayVar(&f.noTasks, "no-tasks", nil, "a further `MACHINE` that runs no tasks, such as a small third manager")
 	command.AddPlanFlags(cmd)
@@ -90,25 +89,42 @@ func runInstall(cmd *cobra.Command, f installFlags, args []string) error {
 	if err != nil {
 		return unchanged(cmd, err)
 	}
-	survey, err := install.Examine(cmd.Context(), hosts, network)
+	survey, rescue, err := install.ExamineOrRescue(cmd.Context(), hosts, network, packages)
 	if err != nil {
 		return unchanged(cmd, err)
+	}
+	refuse := unchanged
+	if rescue != nil {
+		if err := confirmRescue(cmd, rescue); err != nil || command.IsDryRun(cmd) {
+			return err
+		}
+		if err := applyInstall(cmd, rescue.Apply); err != nil {
+			return err
+		}
+		fmt.Fprintln(cmd.OutOrStdout())
+		refuse = unfinished
+		survey, err = install.Examine(cmd.Context(), hosts, network)
+		if err != nil {
+			return refuse(cmd, err)
+		}
 	}
 	plan, err := install.Decide(survey, packages)
 	if err != nil {
-		return unchanged(cmd, err)
+		return refuse(cmd, err)
 	}
 	contextHost, err := plan.ContextHost(dockerContext)
 	if err != nil {
-		return unchanged(cmd, err)
+		return refuse(cmd, err)
 	}
 	if err := confirmInstall(cmd, plan, dockerContext, contextHost); err != nil || command.IsDryRun(cmd) {
 		return err
 	}
-	if err := applyInstall(cmd, plan); err != nil {
+	if err := applyInstall(cmd, plan.Apply); err != nil {
 		return err
 	}
-	if err := saveContext(dockerContext, contextHost, plan.ContextDescription()); err != nil {
+	dockerContext.Host = contextHost
+	dockerContext.Description = plan.ContextDescription()
+	if err := dockerContext.Save(); err != nil {
 		return fmt.Errorf("the swarm is ready, but its docker context was not saved: %w", err)
 	}
 	return printFinalStatus(cmd, dockerContext.Name)
@@ -208,6 +224,27 @@ func unchanged(cmd *cobra.Command, err error) error {
 	return fmt.Errorf("%w\nNothing was changed on any machine", err)
 }
 
+// unfinished returns an error that has come after a change.
+func unfinished(cmd *cobra.Command, err error) error {
+	if cmd.Context().Err() != nil {
+		return errors.New("interrupted; repeat this command to do the rest")
+	}
+	return fmt.Errorf("%s\nMend the cause, and repeat this command to do the rest", strings.TrimSpace(err.Error()))
+}
+
+// confirmRescue prints the plan of a rescue, and asks.
+func confirmRescue(cmd *cobra.Command, rescue *install.Rescue) error {
+	out := screen.New(cmd.OutOrStdout())
+	fmt.Fprintf(out, "First step for skep %s, from %s:\n", rescue.Packages.Version, rescue.Packages.Dir)
+	for _, h := range rescue.Crashing {
+		out.Paragraph("  ", fmt.Sprintf("%s: replace skep %s, which does not stay up", h.Facts.Hostname, h.Facts.Skep))
+	}
+	fmt.Fprintln(out)
+	out.Paragraph("", "If skep crashes on another machine meanwhile, it is replaced there too. The plan for the rest follows "+
+		"when the swarm answers. First read the steps for this release in docs/upgrading.md.")
+	return command.Confirm(cmd, "No container is stopped.")
+}
+
 // confirmInstall prints the plan, and asks if it changes anything.
 func confirmInstall(cmd *cobra.Command, plan *install.Plan, dockerContext *dockerhost.Context, contextHost string) error {
 	out := screen.New(cmd.OutOrStdout())
@@ -222,8 +259,8 @@ func confirmInstall(cmd *cobra.Command, plan *install.Plan, dockerContext *docke
 	notes := plan.Notes()
 	switch {
 	case dockerContext.Host == "":
-		notes = append(notes, fmt.Sprintf("docker and skep on this computer will talk to the swarm, through the new context %s. "+
-			"To undo that: docker context use default", dockerContext.Name))
+		notes = append(notes, fmt.Sprintf("The new docker context %s will lead to the swarm. The current context stays as it is.",
+			dockerContext.Name))
 	case dockerContext.Host != contextHost:
 		notes = append(notes, fmt.Sprintf("The docker context %s will lead to %s.", dockerContext.Name, contextHost))
 	}
@@ -237,31 +274,17 @@ func confirmInstall(cmd *cobra.Command, plan *install.Plan, dockerContext *docke
 	return command.Confirm(cmd, "No container is stopped.")
 }
 
-func applyInstall(cmd *cobra.Command, plan *install.Plan) error {
+func applyInstall(cmd *cobra.Command, apply func(context.Context, func(string)) error) error {
 	var mu sync.Mutex // guards the output
-	err := plan.Apply(cmd.Context(), func(line string) {
+	err := apply(cmd.Context(), func(line string) {
 		mu.Lock()
 		defer mu.Unlock()
 		fmt.Fprintln(cmd.OutOrStdout(), line)
 	})
-	switch {
-	case err == nil:
-		return nil
-	case cmd.Context().Err() != nil:
-		return errors.New("interrupted; repeat this command to do the rest")
+	if err != nil {
+		return unfinished(cmd, err)
 	}
-	return fmt.Errorf("%s\nMend the cause, and repeat this command to do the rest", strings.TrimSpace(err.Error()))
-}
-
-// saveContext makes only a new context the current one. After that, the choice is the user's.
-func saveContext(c *dockerhost.Context, host, description string) error {
-	isNew := c.Host == ""
-	c.Host = host
-	c.Description = description
-	if err := c.Save(); err != nil || !isNew {
-		return err
-	}
-	return c.Use()
+	return nil
 }
 
 // printFinalStatus connects as the user's next commands will, and so shows that the context works.
@@ -284,15 +307,20 @@ func printFinalStatus(cmd *cobra.Command, contextName string) error {
 	out := screen.New(cmd.OutOrStdout())
 	fmt.Fprintln(out)
 	out.Paragraph("", fmt.Sprintf("The swarm is ready at %s.", endpoint))
-	warnOfOtherEndpoint(out, contextName)
+	out.Paragraph("", describeAccess(endpoint))
 	fmt.Fprintln(out)
-	return statustext.Print(out, status, nil)
+	return statustext.Print(screen.New(screen.WithDockerFlags(cmd.OutOrStdout(), endpoint.MissingFlags())), status, nil)
 }
 
-// warnOfOtherEndpoint says so if commands without flags do not use a context.
-func warnOfOtherEndpoint(out io.Writer, contextName string) {
-	current, err := dockerhost.Find(dockerhost.Options{Getenv: os.Getenv})
-	if err != nil || current.Context != contextName {
-		fmt.Fprintf(out, "That is not the current context, so add --context %s to your commands.\n", contextName)
+// describeAccess says how skep and docker on this computer reach the endpoint of a context.
+func describeAccess(endpoint *dockerhost.Endpoint) string {
+	if len(endpoint.MissingFlags()) == 0 {
+		return "That is docker's current context, so Compose runs on the swarm too. To develop on this computer, run " +
+			"docker context use default."
 	}
+	usual, err := dockerhost.Find(dockerhost.Options{Getenv: os.Getenv, Socket: command.DaemonSocket})
+	if err != nil || usual.Context != endpoint.Context {
+		return fmt.Sprintf("To reach it, add --context %s to the commands of skep and docker.", endpoint.Context)
+	}
+	return fmt.Sprintf("skep finds it by itself. docker reaches it with --context %s.", endpoint.Context)
 }

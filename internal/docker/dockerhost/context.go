@@ -25,7 +25,7 @@ type Context struct {
 var contextName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.+-]+$`)
 
 // ReadContext returns the docker context with a name, which need not exist yet. It also fails if docker's config.json
-// cannot be read, so that [Context.Use] does not find that out later.
+// cannot be read, so that the first use of the context does not find that out.
 func ReadContext(name string, getenv func(string) string) (*Context, error) {
 	if !contextName.MatchString(name) || name == defaultContext {
 		return nil, fmt.Errorf("%q cannot be the name of a docker context: use at least two letters or digits, and not %q",
@@ -53,25 +53,6 @@ func (c *Context) Save() error {
 		"Metadata":  map[string]any{"Description": c.Description},
 		"Endpoints": map[string]any{"docker": map[string]any{"Host": c.Host, "SkipTLSVerify": false}},
 	})
-}
-
-// Use makes the context the current one, like docker context use. The rest of config.json stays.
-func (c *Context) Use() error {
-	path := filepath.Join(c.configDir, "config.json")
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		path = target // the link itself must not be replaced
-	}
-	var config map[string]json.RawMessage
-	err := readJSON(path, &config)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	changed := map[string]any{}
-	for key, value := range config {
-		changed[key] = value
-	}
-	changed["currentContext"] = c.Name
-	return writeJSON(path, changed)
 }
 
 func writeJSON(path string, value any) error {

@@ -11,37 +11,28 @@ func (h home) readContext(name string) (*Context, error) {
 	return ReadContext(name, func(variable string) string { return map[string]string{"DOCKER_CONFIG": h.dir}[variable] })
 }
 
-func TestContext_becomesCurrentAndKeepsTheRestOfTheConfiguration(t *testing.T) {
+func TestContext_isFoundAfterItIsSaved(t *testing.T) {
 	h := newHome(t)
-	h.write("dotfiles/docker.json", `{"currentContext": "desktop", "auths": {"example.com": {"auth": "login"}}}`)
-	linked := filepath.Join(h.dir, "dotfiles", "docker.json")
-	if err := os.Symlink(linked, filepath.Join(h.dir, "config.json")); err != nil {
-		t.Fatal(err)
-	}
-	c, err := h.readContext("skep")
+	c, err := h.readContext("prod")
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.Host = "ssh://root@n1"
-	c.Description = "a swarm"
+	c.Description = SwarmDescription + "1"
 	if err := c.Save(); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Use(); err != nil {
 		t.Fatal(err)
 	}
 
 	endpoint, err := h.find(Options{}, nil)
-	if err != nil || endpoint.Context != "skep" || endpoint.Host != c.Host {
-		t.Errorf("the current endpoint is %+v, with the error %v", endpoint, err)
+	if err != nil || endpoint.Context != "prod" || endpoint.Host != c.Host {
+		t.Errorf("the endpoint is %+v, with the error %v", endpoint, err)
 	}
-	again, err := h.readContext("skep")
+	again, err := h.readContext("prod")
 	if err != nil || *again != *c {
 		t.Errorf("the saved context is %+v, with the error %v", again, err)
 	}
-	config, err := os.ReadFile(linked)
-	if err != nil || !strings.Contains(string(config), `"auth": "login"`) || strings.Contains(string(config), "desktop") {
-		t.Errorf("the linked configuration is %s, with the error %v", config, err)
+	if _, err := os.Stat(filepath.Join(h.dir, "config.json")); err == nil {
+		t.Error("docker's configuration was written")
 	}
 }
 

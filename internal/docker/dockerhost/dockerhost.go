@@ -1,4 +1,5 @@
-// Package dockerhost connects to the Docker API that the docker command of the same user would use.
+// Package dockerhost connects to the Docker API that the user has chosen, as for the docker command. Without a choice, it finds
+// the user's swarm.
 package dockerhost
 
 import (
@@ -17,11 +18,11 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// Options say which API to use. What they leave out is found as docker finds it.
+// Options say which API to use.
 type Options struct {
 	Host, Context string // of flags; "" if they are not set
 	Getenv        func(string) string
-	// Socket is used instead of docker's default if it exists and nothing names another API.
+	// Socket is that of skep daemon on this machine. It is used if it exists and the user has chosen no other API.
 	Socket string
 }
 
@@ -34,6 +35,10 @@ type Endpoint struct {
 	// Headers are the HttpHeaders of that file, which belong in each request.
 	Headers map[string]string
 
+	// HasRivals is set if the user has not chosen Context, and has other contexts that may lead to swarms.
+	HasRivals bool
+
+	isDockers  bool        // the docker command uses this endpoint without flags
 	tls        *tls.Config // nil without TLS
 	apiVersion string
 }
@@ -58,12 +63,20 @@ func Find(o Options) (*Endpoint, error) {
 	}
 	config, configErr := readConfig(dir)
 	name := o.Context
-	if name == "" && o.Host == "" && o.Getenv("DOCKER_HOST") == "" {
+	hasHost := o.Host != "" || o.Getenv("DOCKER_HOST") != ""
+	if !hasHost {
+		name = cmp.Or(name, o.Getenv("DOCKER_CONTEXT"))
+	}
+	hasRivals := false
+	if name == "" && !hasHost {
 		// Only here does it matter if the file cannot be read.
-		if name = o.Getenv("DOCKER_CONTEXT"); name == "" && configErr != nil {
+		if configErr != nil {
 			return nil, configErr
 		}
-		name = cmp.Or(name, config.CurrentContext)
+		name, hasRivals, err = choose(dir, config.CurrentContext, o.Socket)
+		if err != nil {
+			return nil, err
+		}
 	}
 	var e *Endpoint
 	if name == "" || name == defaultContext {
@@ -76,7 +89,22 @@ func Find(o Options) (*Endpoint, error) {
 	}
 	e.Headers, e.apiVersion = config.HTTPHeaders, o.Getenv("DOCKER_API_VERSION")
 	e.ConfigDir = dir
+	e.HasRivals = hasRivals
+	if host := o.Getenv("DOCKER_HOST"); host != "" {
+		e.isDockers = e.Context == "" && e.Host == host
+	} else {
+		e.isDockers = e.Context != "" && e.Context == cmp.Or(o.Getenv("DOCKER_CONTEXT"), config.CurrentContext)
+	}
 	return e, nil
+}
+
+// MissingFlags returns the flags that the user's docker commands need to reach an endpoint with a context or with SSH. It
+// returns nil if they reach it without flags, and for other endpoints, which are mostly this machine's.
+func (e *Endpoint) MissingFlags() []string {
+	if e.isDockers || e.Context == "" && !strings.HasPrefix(e.Host, "ssh://") {
+		return nil
+	}
+	return e.Flags()
 }
 
 // Flags returns the flags with which the docker command connects to the endpoint.

@@ -36,6 +36,7 @@ func readConfig(dir string) (configFile, error) {
 
 // contextFile is the part of a docker context that matters here.
 type contextFile struct {
+	Name      string
 	Metadata  struct{ Description string }
 	Endpoints map[string]struct {
 		Host          string

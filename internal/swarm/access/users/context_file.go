@@ -10,6 +10,8 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"time"
+
+	"github.com/skep/skep/internal/docker/dockerhost"
 )
 
 // NewKey returns a private key in PEM, which stays with the client, and a certificate request for it in DER.
@@ -31,7 +33,7 @@ func ContextFile(name string, issued *Issued, key []byte) ([]byte, error) {
 	endpoint := map[string]any{"Host": "tcp://" + issued.Address, "SkipTLSVerify": false}
 	meta, err := json.Marshal(map[string]any{
 		"Name":      name,
-		"Metadata":  map[string]any{"Description": "skep user " + name},
+		"Metadata":  map[string]any{"Description": dockerhost.UserDescription + name},
 		"Endpoints": map[string]any{"docker": endpoint},
 	})
 	if err != nil {
