@@ -25,6 +25,8 @@ type Handover struct {
 	Stacks   []string `json:"stacks,omitempty"`
 	Services []Spec   `json:"services,omitempty"`
 	Command  string   `json:"command,omitempty"`
+	// AssumesStop makes a check assume that the user has stopped all other services with the data. It is never stored.
+	AssumesStop bool `json:"assumesStop,omitempty"`
 
 	// The leader sets the remaining fields. Held has the IDs of the services that it has stopped.
 	Phase MovePhase `json:"phase,omitempty"`

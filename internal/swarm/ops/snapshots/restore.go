@@ -40,6 +40,8 @@ type restoration struct {
 	id string
 	// command repeats the restore.
 	command string
+	// assumesStop is localvolume.Handover.AssumesStop.
+	assumesStop bool
 }
 
 func (j *job) restore(ctx context.Context, request snapshot.RestoreRequest) error {
@@ -148,6 +150,7 @@ func (r *restoration) handover() *localvolume.Handover {
 	h := r.Handover()
 	h.ID = r.id
 	h.Command = r.command
+	h.AssumesStop = r.assumesStop
 	return h
 }
 

@@ -158,7 +158,8 @@ func (j *job) planTest(ctx context.Context, m *catalog.Manifest) (*contents.Plan
 	plan := func(as string, node *swarmv1.Node) *contents.Plan {
 		return contents.Restore(view, []*catalog.Manifest{m.Clone()}, as, node, j.Scheduler)[0]
 	}
-	inPlace := &restoration{job: j, Plan: plan("", nil), id: name, command: skeplabel.HeldByRestore + m.ID}
+	// A real restore asks the user to stop the other stacks with the same data. That is no defect of the snapshot.
+	inPlace := &restoration{job: j, Plan: plan("", nil), id: name, command: skeplabel.HeldByRestore + m.ID, assumesStop: true}
 	if err := inPlace.run(ctx, true); err != nil {
 		return nil, fmt.Errorf("its restore would be refused: %w", err)
 	}

@@ -77,7 +77,7 @@ func newOlderCopies(before, after *store.View, names []string) (places []string)
 
 // HandOver implements skepv1.VolumesServer.
 func (s *Server) HandOver(ctx context.Context, req *skepv1.HandOverRequest) (*skepv1.HandOverResponse, error) {
-	h, err := decodeHandover(req.GetHandover())
+	h, err := decodeHandover(req.GetHandover(), req.GetStep())
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -124,7 +124,7 @@ func refusal(err error) error {
 }
 
 // decodeHandover returns the handover in a request, without the fields that only the leader sets.
-func decodeHandover(encoded []byte) (*localvolume.Handover, error) {
+func decodeHandover(encoded []byte, step skepv1.HandOverRequest_Step) (*localvolume.Handover, error) {
 	var given localvolume.Handover
 	if err := json.Unmarshal(encoded, &given); err != nil {
 		return nil, errorf(errdefs.ErrInvalidArgument, "the handover is invalid: %v", err)
@@ -143,5 +143,6 @@ func decodeHandover(encoded []byte) (*localvolume.Handover, error) {
 	}
 	return &localvolume.Handover{
 		ID: given.ID, Kind: given.Kind, Loads: given.Loads, Stacks: given.Stacks, Services: given.Services, Command: given.Command,
+		AssumesStop: given.AssumesStop && step == skepv1.HandOverRequest_PLAN,
 	}, nil
 }

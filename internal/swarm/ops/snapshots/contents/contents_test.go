@@ -204,6 +204,13 @@ func TestRestore_inPlace_keepsTheHome_theProtection_andThePresentSecret(t *testi
 	equal(t, string(p.Secrets[0].GetSpec().GetData()), "older")
 }
 
+func TestRestore_warnsOfOtherServicesWithTheSameData(t *testing.T) {
+	s := shop(t)
+	s.put(&swarmv1.Service{}, `id: "4" spec {annotations {name: "reports"} replicated {replicas: 1}
+		task {container {mounts {type: VOLUME source: "shop_rows" target: "/rows"}}}}`)
+	s.plan(saved(t), "", "Warning: shop_rows also goes back for reports")
+}
+
 func TestRestore_namesUnsavedDataOnANodeThatIsDown(t *testing.T) {
 	s := shop(t)
 	s.powerOff("n2")

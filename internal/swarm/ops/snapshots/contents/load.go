@@ -139,6 +139,22 @@ func (p *Plan) checkName(name string) {
 	}
 }
 
+// noteSharedData names the services of other stacks that would get the restored data too.
+func (p *Plan) noteSharedData() {
+	users := records.Users(p.view)
+	for _, name := range handoverOf(p).Names() {
+		var others []string
+		for _, u := range users[name] {
+			if !slices.Contains(p.Stacks, stackOf(u.Service)) {
+				others = append(others, u.Name())
+			}
+		}
+		if len(others) > 0 {
+			p.say("Warning: %s also goes back for %s, outside of the stack", name, words.List(others))
+		}
+	}
+}
+
 // noteHomelessData names the directories that a service writes to and may lose sight of, because they have no home.
 func (p *Plan) noteHomelessData(s *swarmv1.Service) {
 	hasPolicy := labelsOf(s)[skeplabel.Compose] == "true" || skeplabel.VolumePolicyOf(s.GetSpec().GetAnnotations()) != ""

@@ -77,6 +77,7 @@ func Restore(v *store.View, manifests []*catalog.Manifest, as string, node *swar
 		}
 		p.placeLoads(homes)
 		p.checkServices()
+		p.noteSharedData()
 		if skeplabel.IsTestStack(as) {
 			p.yieldRoom()
 		}

@@ -41,6 +41,9 @@ func PlanHandover(v *store.View, h *localvolume.Handover) (*records.Operation, e
 	if err := Obstacle(v, op); err != nil {
 		return nil, err
 	}
+	if h.AssumesStop {
+		return op, nil
+	}
 	return op, checkOtherUsers(v, op)
 }
 
