@@ -101,6 +101,7 @@ func NodeDownAdvice(task extension.Task) string {
 type Tracker struct {
 	change   Change
 	ended    map[string]bool // tasks that were counted, or had ended before the deploy
+	wasUp    map[string]bool // tasks that ran before the deploy
 	failures map[string]int  // by replica
 	culprit  *extension.Task
 	starting *extension.Task // of the previous snapshot; a rollback stops an unhealthy task without an error
@@ -111,9 +112,12 @@ type Tracker struct {
 
 // NewTracker takes the tasks that the service had before the change.
 func NewTracker(change Change, before []extension.Task) *Tracker {
-	t := &Tracker{change: change, ended: map[string]bool{}, failures: map[string]int{}, since: map[string]time.Time{}}
+	t := &Tracker{
+		change: change, ended: map[string]bool{}, wasUp: map[string]bool{}, failures: map[string]int{}, since: map[string]time.Time{},
+	}
 	for _, task := range before {
 		t.ended[task.ID] = hasEnded(task)
+		t.wasUp[task.ID] = task.Status.State == swarm.TaskStateRunning
 	}
 	return t
 }
@@ -142,7 +146,7 @@ func (t *Tracker) Observe(s Snapshot, now time.Time) Status {
 	isReady := !isUpdating && c.outdated == 0 && c.ready+c.complete >= c.wanted && (c.wanted > 0 || !mayGetTasks)
 	status := Status{State: Waiting, Text: c.text(s.Service.JobStatus != nil), Culprit: t.culprit, Starting: c.starting}
 	status.Paused = c.paused
-	t.hasWaited = t.hasWaited || !isReady || t.change == Deployed && s.Service.PreviousSpec == nil
+	t.hasWaited = t.hasWaited || !isReady || t.change != Unchanged && t.hasNewTask(s)
 	hasSettled := t.holds("ready", isReady, now, t.settleTime(update))
 	switch {
 	case isReady && isGlobal(s.Service) && c.wanted+c.paused == 0:
@@ -161,6 +165,11 @@ func (t *Tracker) Observe(s Snapshot, now time.Time) Status {
 		status.State = Ready
 	}
 	return status
+}
+
+// hasNewTask reports whether a task has started since the change. That may have happened before the first snapshot.
+func (t *Tracker) hasNewTask(s Snapshot) bool {
+	return slices.ContainsFunc(s.Tasks, func(task extension.Task) bool { return IsLive(task) && !t.wasUp[task.ID] })
 }
 
 // settleTime returns how long the service has to stay ready.

@@ -83,6 +83,8 @@ func TestObserve(t *testing.T) {
 		first, later progress.State // at once, and after a minute without a change
 	}{
 		{"new tasks have to keep running", deployed, replicas(2), "1:running 2:running", ready, done},
+		{"also after a stop", progress.Started, replicas(1, updated("completed")), "1:running", ready, done},
+		{"and without an update", deployed, replicas(1, updated("")), "1:running", ready, done},
 		{"an unchanged service that runs is done", unchanged, replicas(1), "1:failed 1:running", done, done},
 		{"all replicas are needed", deployed, replicas(2), "1:running 2:pending", waiting, waiting},
 		{"an old task does not count", deployed, replicas(1), "1:old", waiting, waiting},
@@ -231,7 +233,7 @@ func TestObserve_awaitsAStopOnTheNodesThatAreUp(t *testing.T) {
 func TestObserve_doesNotBlameAStartForAnEarlierUpdate(t *testing.T) {
 	for _, state := range []swarm.UpdateState{swarm.UpdateStatePaused, swarm.UpdateStateRollbackCompleted} {
 		s := snapshot(replicas(1, updated(state)), "1:old")
-		if got := progress.NewTracker(progress.Started, nil).Observe(s, time.Unix(1e9, 0)); got.State != progress.Done {
+		if got := progress.NewTracker(progress.Started, nil).Observe(s, time.Unix(1e9, 0)); got.State != progress.Ready {
 			t.Errorf("%s: got %+v", state, got)
 		}
 	}
