@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -71,6 +72,9 @@ func Restart(ctx context.Context, cfg Config, in Selection) error {
 				s.change = d.restart
 				s.stopsTasks = true
 			}
+		}
+		if len(steps) > 0 && !slices.ContainsFunc(steps, func(s *step) bool { return s.change != nil }) {
+			return fmt.Errorf("nothing was restarted: the stack %s has only jobs, and a job runs again only if you name it", in.Stack)
 		}
 		return d.follow(ctx, steps)
 	})
@@ -140,16 +144,18 @@ func (d *Deployment) deployedServices(release history.Release) (all []*plan.Serv
 	return inOrder(all)
 }
 
-// checkReplicas returns an error if a service that the user has named was scaled to 0, so that nothing would start. It only
-// warns of other such services, since a stack may have tools that never run.
+// checkReplicas returns an error if a service that the user has named was scaled to 0, or if all services were, so that nothing
+// would start. It only warns of other such services, since a stack may have tools that never run.
 func (d *Deployment) checkReplicas(in Selection) error {
+	hasEffect := slices.ContainsFunc(d.Plan.Services, func(s *plan.Service) bool {
+		return in.has(s.Name) && (!stack.IsScaledToZero(s.Spec) || skeplabel.HasStop(s.Spec.Labels))
+	})
 	for _, s := range d.Plan.Services {
-		mode := s.Spec.Mode.Replicated
-		if !in.has(s.Name) || mode == nil || mode.Replicas == nil || *mode.Replicas > 0 {
+		if !in.has(s.Name) || !stack.IsScaledToZero(s.Spec) {
 			continue
 		}
 		problem := fmt.Errorf("service %s is scaled to 0; to run it, use docker service scale %[1]s=1, or skep deploy", s.Name)
-		if len(in.Services) > 0 && !skeplabel.HasStop(s.Spec.Labels) {
+		if !hasEffect || len(in.Services) > 0 && !skeplabel.HasStop(s.Spec.Labels) {
 			return problem
 		}
 		d.printf("Warning: %v", problem)
@@ -237,6 +243,9 @@ func (d *Deployment) follow(ctx context.Context, steps []*step) error {
 }
 
 func (d *Deployment) stop(ctx context.Context, s *step) (progress.Change, error) {
+	if skeplabel.HasStop(s.Spec.Labels) { // sending the same spec again would resume a paused update
+		return progress.Unchanged, nil
+	}
 	return progress.Unchanged, d.edit(ctx, s, func(spec *swarm.ServiceSpec) { spec.Labels[skeplabel.Stop] = "true" })
 }
 
@@ -275,4 +284,29 @@ func stoppedAmong(services []*plan.Service) (names []string) {
 // Stopped returns the names of the stack's services that are stopped after the deployment.
 func (d *Deployment) Stopped() []string {
 	return stoppedAmong(slices.Concat(d.Plan.Services, d.Plan.LeftOut))
+}
+
+// WhyIdle returns a sentence that says why the stack runs no service after the deployment, or "" if it runs one.
+func (d *Deployment) WhyIdle() string {
+	specs := map[string]swarm.ServiceSpec{}
+	maps.Copy(specs, d.state.Deployed)
+	for _, s := range d.Plan.Services {
+		specs[s.Name] = s.Spec
+		if s.Action == plan.Remove {
+			delete(specs, s.Name)
+		}
+	}
+	var scaledToZero []string
+	for _, name := range slices.Sorted(maps.Keys(specs)) {
+		switch spec := specs[name]; {
+		case stack.IsScaledToZero(spec):
+			scaledToZero = append(scaledToZero, name)
+		case !stack.IsJob(spec):
+			return ""
+		}
+	}
+	if len(scaledToZero) == 0 {
+		return "It has only jobs."
+	}
+	return "Scaled to 0: " + strings.Join(scaledToZero, ", ") + "."
 }

@@ -266,6 +266,10 @@ func (d *Deployment) awaitRestored(ctx context.Context, id string) error {
 		d.printf("The stack %s is restored. To start %s, run skep start --stack %[1]s.", d.stack.Name, words.List(stopped))
 		return nil
 	}
+	if why := d.WhyIdle(); why != "" {
+		d.printf("The stack %s is restored. %s", d.stack.Name, why)
+		return nil
+	}
 	d.printf("The stack %s runs.", d.stack.Name)
 	return nil
 }

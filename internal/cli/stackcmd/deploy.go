@@ -147,6 +147,8 @@ func (f *deployFlags) carryOut(cmd *cobra.Command, d *deploy.Deployment) (err er
 		_, err = fmt.Fprintf(out, "The stack %s runs, except for %s.\n", d.Plan.Stack, strings.Join(d.Broken, ", "))
 	case len(d.Stopped()) > 0:
 		_, err = fmt.Fprintf(out, "The stack %s is deployed. Still stopped: %s.\n", d.Plan.Stack, strings.Join(d.Stopped(), ", "))
+	case d.WhyIdle() != "":
+		_, err = fmt.Fprintf(out, "The stack %s is deployed. %s\n", d.Plan.Stack, d.WhyIdle())
 	default:
 		_, err = fmt.Fprintf(out, "The stack %s runs.\n", d.Plan.Stack)
 	}

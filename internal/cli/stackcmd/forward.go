@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/forward"
 	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 func newForwardCommand() *cobra.Command {
@@ -48,6 +49,9 @@ func runForward(cmd *cobra.Command, f *stackFlags, name, ports string) error {
 	service, err := c.service(name)
 	if err != nil {
 		return err
+	}
+	if skeplabel.HasStop(service.Spec.Labels) {
+		return fmt.Errorf("service %s is stopped; start it with skep start %[1]s", service.Spec.Name)
 	}
 	target := forward.Target{API: c.Client, Service: service.Spec.Name, Port: remote}
 	if err := target.Check(cmd.Context()); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/skep/skep/internal/deploy/composefile"
+	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -175,6 +176,8 @@ func (s *Service) summary() string {
 		return fmt.Sprintf("%s (%s)", name, s.Spec.TaskTemplate.ContainerSpec.Image)
 	case s.Action == Keep, s.Action == Remove:
 		return name
+	case stack.IsScaledToZero(s.Spec):
+		return name + ": is scaled to 0"
 	case s.Job && s.Restart:
 		return name + ": runs again"
 	case s.Starts && !s.Job:

@@ -136,6 +136,12 @@ func (w *workload) addStackLabels() {
 	}
 }
 
+// IsScaledToZero reports whether a service is to have no replica.
+func IsScaledToZero(spec swarm.ServiceSpec) bool {
+	mode := spec.Mode.Replicated
+	return mode != nil && mode.Replicas != nil && *mode.Replicas == 0
+}
+
 // IsJob reports whether the tasks of a service run to completion.
 func IsJob(spec swarm.ServiceSpec) bool {
 	return spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil

@@ -184,7 +184,8 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 		warnings = append(warnings, "this update is paused instead of rolled back if it fails: "+
 			"the managers forbid options that the label "+skeplabel.Run+" had before (--allow-run-options)")
 	}
-	if swarmv1.UpdatePaused(answer.GetService()) {
+	stopsOrStarts := skeplabel.IsStopped(service) != skeplabel.IsStopped(answer.GetService())
+	if swarmv1.UpdatePaused(answer.GetService()) && !stopsOrStarts {
 		warnings = append(warnings, "the update of the service stays paused; repeating this command resumes it, "+
 			"and replaces a replica that works: roll the service back, or correct it. Until then, added replicas "+
 			"get the previous version, or do not start if the new one may have changed their data")
