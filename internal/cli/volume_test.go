@@ -37,7 +37,7 @@ const shopVolumes = `[{"Name":"shop_data","State":"placed","Stack":"shop","Servi
 func inShop(t *testing.T) *fakeAPI {
 	api := useManager(t, map[string]string{
 		"/skep/volumes": shopVolumes, "/services": shopServices, "/info": `{"Swarm":{"LocalNodeState":"active","ControlAvailable":true}}`,
-		"/services/id1": shopDB, "/services/shop_db": shopDB,
+		"/services/id1": shopDB, "/services/shop_db": shopDB, "/skep/stacks/shop/volumes": `[{"Name":"shop_data","Lost":true}]`,
 		"/snapshots/restore": `{"Done":true,"Plan":["the plan"],"Snapshots":[{"ID":"0123abcd","Stack":"shop"}]}`,
 	})
 	t.Chdir(composetest.Write(t, map[string]string{"compose.yaml": "name: shop\nservices: {db: {image: a}}\nvolumes: {data: }", "a.tar": ""}))

@@ -106,9 +106,14 @@ func (c *Client) LeaveHomes(ctx context.Context, stack string) (used []volumesta
 	if err != nil {
 		return nil, err
 	}
+	data, err := c.StackVolumes(ctx, stack, "", false)
+	if err != nil {
+		return nil, err
+	}
 	var taken []string
 	for _, v := range all {
-		if v.Stack != stack || !v.Standby.HasCopy() || slices.Contains(taken, v.Name) {
+		isOfStack := slices.ContainsFunc(data, func(item volumestatus.StackVolume) bool { return item.Name == v.Name })
+		if !isOfStack || !v.Standby.HasCopy() || slices.Contains(taken, v.Name) {
 			continue
 		}
 		standby, err := c.FailOver(ctx, v.Name)

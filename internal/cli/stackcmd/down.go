@@ -175,6 +175,8 @@ func (f *downFlags) showPlan(cmd *cobra.Command, c *stackClient, in deploy.Selec
 		return command.ConfirmLoss(cmd, "No volume is deleted.")
 	case data.HasSnapshot:
 		return command.ConfirmLoss(cmd, "The snapshots stay. All that was written since the last one is lost.")
+	case len(c.servicesOf(in)) == 0: // the swarm keeps track only of the snapshots of deployed stacks
+		return command.ConfirmLoss(cmd, "The data cannot be brought back without a snapshot; see skep snapshot ls "+in.Stack)
 	}
 	return command.ConfirmLoss(cmd, "The swarm knows of no snapshot of this stack. The data cannot be brought back without one.")
 }

@@ -1,13 +1,17 @@
 package swarmcmd
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/volumetext"
 	"github.com/skep/skep/internal/skepclient"
@@ -41,7 +45,9 @@ not report it within 10 seconds.`,
 			return err
 		}
 		if stack != "" {
-			list = slices.DeleteFunc(list, func(v volumestatus.Volume) bool { return !isOfStack(v, stack) })
+			if list, err = keepOfStack(cmd.Context(), manager, list, stack); err != nil {
+				return err
+			}
 		}
 		if asJSON {
 			return json.NewEncoder(cmd.OutOrStdout()).Encode(command.NonNil(list))
@@ -52,6 +58,19 @@ not report it within 10 seconds.`,
 	cmd.Flags().BoolVar(&noSize, "no-size", false, "do not measure the volumes")
 	project.AddWithStack(cmd, "list only the data of this `STACK`")
 	return cmd
+}
+
+// keepOfStack returns the volumes that belong to a stack, or that its services mount.
+func keepOfStack(ctx context.Context, manager *skepclient.Client, all []volumestatus.Volume, stack string) ([]volumestatus.Volume, error) {
+	inStack := client.Filters{}.Add("label", swarmv1.LabelStack+"="+stack)
+	services, err := manager.ServiceList(ctx, client.ServiceListOptions{Filters: inStack})
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(all, func(v volumestatus.Volume) bool {
+		isMounted := slices.ContainsFunc(services.Items, func(s swarm.Service) bool { return slices.Contains(v.Services, s.Spec.Name) })
+		return !isMounted && !isOfStack(v, stack)
+	}), nil
 }
 
 // isOfStack goes by the name of a volume if no record says which stack has written to it.

@@ -21,6 +21,8 @@ import (
 type dataPlan struct {
 	stack string
 	names []string
+	// ofStack is the data that the managers count to the stack. confirm sets it.
+	ofStack []volumestatus.StackVolume
 	// describe returns the plan's sentences about one volume. all has the volumes of the swarm.
 	describe func(v volumestatus.Volume, all []volumestatus.Volume) (string, error)
 }
@@ -30,6 +32,11 @@ func (p dataPlan) confirm(cmd *cobra.Command, manager *skepclient.Client) (goesO
 	all, err := manager.Volumes(cmd.Context(), false)
 	if err != nil {
 		return false, err
+	}
+	if p.stack != "" {
+		if p.ofStack, err = manager.StackVolumes(cmd.Context(), p.stack, "", false); err != nil {
+			return false, err
+		}
 	}
 	lines, err := p.lines(all)
 	if err != nil && command.IsDryRun(cmd) {
@@ -57,7 +64,7 @@ func (p dataPlan) lines(all []volumestatus.Volume) (lines []string, unknown erro
 	}
 	if len(lines) == 0 {
 		lines = []string{"The swarm knows of no data of the stack " + p.stack + "."}
-		unknown = fmt.Errorf("stack %s is not deployed, or has no data on a node; see skep volume ls", p.stack)
+		unknown = fmt.Errorf("stack %s has no data yet", p.stack)
 	}
 	return lines, unknown
 }
@@ -72,7 +79,7 @@ func (p dataPlan) selectFrom(all []volumestatus.Volume) (selected []volumestatus
 		}
 	}
 	for _, v := range all {
-		if p.stack != "" && v.Stack == p.stack && len(v.Services) > 0 {
+		if slices.ContainsFunc(p.ofStack, func(item volumestatus.StackVolume) bool { return item.Name == v.Name }) {
 			selected = append(selected, v)
 		}
 	}

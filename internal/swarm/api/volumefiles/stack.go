@@ -33,10 +33,26 @@ func (s Router) listStack(w http.ResponseWriter, r *http.Request, vars map[strin
 	}
 	list := stackVolumes(view, vars["name"], target, dockerapi.Bool(r, "unused"))
 	if len(list) == 0 {
-		return errdefs.ErrNotFound.WithMessage(fmt.Sprintf(
-			"stack %.80q is not deployed, or has no data on a node; see docker stack ls and skep volume ls", vars["name"]))
+		return errdefs.ErrNotFound.WithMessage(whyNoVolumes(view, vars["name"]))
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, list)
+}
+
+// whyNoVolumes explains an empty result of stackVolumes.
+func whyNoVolumes(view *store.View, stack string) string {
+	if len(records.ServicesOf(view, stack)) == 0 {
+		return fmt.Sprintf("stack %.80q is not deployed; see docker stack ls", stack)
+	}
+	items := stackdata.OfStack(view, stack)
+	if len(items) == 0 {
+		return fmt.Sprintf("stack %s has no data: none of its services mounts a volume", stack)
+	}
+	for _, item := range items {
+		if item.Place == stackdata.OnEachNode && !localvolume.IsDirectory(item.Name) {
+			return fmt.Sprintf("stack %s has no data with a home: each node has its own %s; see skep volume ls --stack %[1]s", stack, item.Name)
+		}
+	}
+	return fmt.Sprintf("stack %s has no data of its own with a home; see skep volume ls --stack %[1]s", stack)
 }
 
 // stackVolumes returns the data that the services of a stack need at a home, except for the data of other stacks that
