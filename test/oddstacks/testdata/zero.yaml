@@ -1,0 +1,13 @@
+services:
+  app:
+    image: tiny:1
+    command: tiny serve
+    expose: [80]
+    environment: [RELEASE]
+    volumes: ["data:/data"]
+    deploy:
+      update_config: {monitor: 1s}
+      replicas: ${REPLICAS:-0}
+      labels: {skep.standby: 1h}
+volumes:
+  data:
