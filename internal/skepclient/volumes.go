@@ -59,6 +59,11 @@ func (c *Client) CancelMove(ctx context.Context, name string) error {
 	return c.do(ctx, post(volumePath(name)+"/cancel-move", nil, nil))
 }
 
+// CancelRestore undoes the restore of a stack that is in progress. Without one, the error is of the kind "not found".
+func (c *Client) CancelRestore(ctx context.Context, stack string) error {
+	return c.do(ctx, post(volumestatus.CancelRestorePath(stack), nil, nil))
+}
+
 // FailOver makes the standby of a volume its current copy, and returns that standby.
 func (c *Client) FailOver(ctx context.Context, name string) (volumestatus.Standby, error) {
 	return decode[volumestatus.Standby](c.open(ctx, post(volumePath(name)+volumestatus.FailoverSuffix, nil, nil)))

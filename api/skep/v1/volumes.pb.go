@@ -290,8 +290,10 @@ func (x *MoveVolumeResponse) GetVolumes() []string {
 }
 
 type CancelMoveRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Volume        string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Volume string                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	// In place of a volume: the stack whose restore is canceled.
+	Stack         string `protobuf:"bytes,2,opt,name=stack,proto3" json:"stack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -329,6 +331,13 @@ func (*CancelMoveRequest) Descriptor() ([]byte, []int) {
 func (x *CancelMoveRequest) GetVolume() string {
 	if x != nil {
 		return x.Volume
+	}
+	return ""
+}
+
+func (x *CancelMoveRequest) GetStack() string {
+	if x != nil {
+		return x.Stack
 	}
 	return ""
 }
@@ -1212,9 +1221,10 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"\areplace\x18\x03 \x01(\bR\areplace\"G\n" +
 	"\x12MoveVolumeResponse\x12\x17\n" +
 	"\amove_id\x18\x01 \x01(\tR\x06moveId\x12\x18\n" +
-	"\avolumes\x18\x02 \x03(\tR\avolumes\"+\n" +
+	"\avolumes\x18\x02 \x03(\tR\avolumes\"A\n" +
 	"\x11CancelMoveRequest\x12\x16\n" +
-	"\x06volume\x18\x01 \x01(\tR\x06volume\"\x14\n" +
+	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x14\n" +
+	"\x05stack\x18\x02 \x01(\tR\x05stack\"\x14\n" +
 	"\x12CancelMoveResponse\"\x82\x01\n" +
 	"\x10UseVolumeRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\tR\x06volume\x12\x12\n" +

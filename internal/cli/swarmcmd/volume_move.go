@@ -44,7 +44,8 @@ each replica has for itself, and the data of services whose constraints exclude 
 		Example: `  skep volume move shop_db n2
   skep volume move --stack shop n2
   skep volume move --detach shop_db n2
-  skep volume move --cancel shop_db`,
+  skep volume move --cancel shop_db
+  skep volume move --cancel --stack shop`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cancel {
 				return volumeFirst(1)(cmd, args)
@@ -82,7 +83,7 @@ each replica has for itself, and the data of services whose constraints exclude 
 	flags := cmd.Flags()
 	flags.BoolVarP(&move.detach, "detach", "d", false, "start the move and exit")
 	flags.BoolVar(&move.replace, "replace", false, "delete what NODE has in the volumes that move, and rename what it has at their paths")
-	flags.BoolVar(&cancel, "cancel", false, "undo the move of VOLUME that is in progress; takes no NODE")
+	flags.BoolVar(&cancel, "cancel", false, "undo the move, failover, import or restore that is in progress; takes no NODE")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "detach")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "replace")
 	cmd.MarkFlagsMutuallyExclusive("cancel", "dry-run")

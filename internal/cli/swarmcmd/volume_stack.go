@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
@@ -127,7 +128,7 @@ func (m *volumeMove) gather(ctx context.Context) error {
 	return nil
 }
 
-// cancelStack undoes all moves of the stack's data that are in progress.
+// cancelStack undoes all operations on the stack that are in progress.
 func (m *volumeMove) cancelStack(ctx context.Context) error {
 	all, err := m.manager.StackVolumes(ctx, m.stack, "", false)
 	canceled := map[string]bool{}
@@ -138,10 +139,21 @@ func (m *volumeMove) cancelStack(ctx context.Context) error {
 			err = errors.Join(err, m.cancel(ctx))
 		}
 	}
-	if err == nil && len(canceled) == 0 {
-		return fmt.Errorf("no data of stack %s is being moved", m.stack)
+	if len(canceled) > 0 {
+		return err
 	}
-	return err
+	// A restore may have no data, or only data that the stack does not have yet.
+	restoreErr := m.manager.CancelRestore(ctx, m.stack)
+	switch {
+	case errdefs.IsNotFound(restoreErr) && err != nil:
+		return err
+	case errdefs.IsNotFound(restoreErr):
+		return fmt.Errorf("nothing of stack %s is being moved, imported or restored", m.stack)
+	case restoreErr != nil:
+		return restoreErr
+	}
+	fmt.Fprintf(m.out, "Canceled the restore of %s. Its services go on with the data as it is.\n", m.stack)
+	return nil
 }
 
 // namesToExport returns the data of a stack, or an error if that has several homes.

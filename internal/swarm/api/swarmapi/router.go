@@ -99,6 +99,7 @@ func (s *Router) Routes() []dockerapi.Route {
 		{Method: post, Path: volumestatus.Path + "/{name:.*}/cancel-move", Handler: s.withVolumes(cancelVolumeMove)},
 		{Method: post, Path: volumestatus.Path + "/{name:.*}/use", Handler: s.withVolumes(useVolume)},
 		{Method: post, Path: volumestatus.Path + "/{name:.*}/give-up", Handler: s.withVolumes(giveUpVolume)},
+		{Method: post, Path: volumestatus.CancelRestorePath("{stack}"), Handler: s.withVolumes(cancelRestore)},
 
 		{Method: get, Path: users.Path, Handler: s.forAdmins(listUsers)},
 		{Method: post, Path: users.Path, Handler: s.forAdmins(s.addUser)},

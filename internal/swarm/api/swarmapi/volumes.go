@@ -21,6 +21,7 @@ type volumeCall struct {
 	*http.Request // its context has a timeout of managercall.Timeout
 	leader        skepv1.VolumesClient
 	volume        string // the name in the path; may be empty
+	stack         string // likewise
 }
 
 // withVolumes returns a handler that responds with the result of h as JSON, or with 204 if that is nil.
@@ -36,7 +37,7 @@ func (s *Router) withVolumes(h func(volumeCall) (any, error)) dockerapi.Handler 
 		if hasName {
 			name = path.Clean(name) // of a directory, as in /skep/volumes//srv/data/
 		}
-		result, err := h(volumeCall{r.WithContext(ctx), leader, name})
+		result, err := h(volumeCall{r.WithContext(ctx), leader, name, vars["stack"]})
 		switch {
 		case err != nil:
 			return VolumeError(err)
@@ -100,6 +101,11 @@ func moveVolume(c volumeCall) (any, error) {
 
 func cancelVolumeMove(c volumeCall) (any, error) {
 	_, err := c.leader.CancelMove(c.Context(), &skepv1.CancelMoveRequest{Volume: c.volume})
+	return nil, err
+}
+
+func cancelRestore(c volumeCall) (any, error) {
+	_, err := c.leader.CancelMove(c.Context(), &skepv1.CancelMoveRequest{Stack: c.stack})
 	return nil, err
 }
 

@@ -69,6 +69,7 @@ GET /skep/notify
 POST /skep/notify
 DELETE /skep/notify/{}
 POST /skep/notify/{}/test
+POST /skep/stacks/{stack}/cancel-restore
 GET /skep/users
 POST /skep/users
 DELETE /skep/users/{}

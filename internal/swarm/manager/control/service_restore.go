@@ -27,7 +27,7 @@ func checkNotRestored(view *store.View, specs ...*swarmv1.ServiceSpec) error {
 			continue
 		}
 		if h.Error == "" {
-			return unmet("the stack %s is being restored; wait until that has ended", stack)
+			return unmet("the stack %s is being restored; wait until that has ended, or run skep volume move --cancel --stack %[1]s", stack)
 		}
 		return unmet("the restore of the stack %s cannot finish: %s; %s", stack, h.Error, records.StuckRemedy(h))
 	}

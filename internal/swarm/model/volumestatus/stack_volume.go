@@ -5,6 +5,9 @@ package volumestatus
 // has the data that the stack has written and no longer mounts, such as that of replicas that were scaled down.
 func StackVolumesPath(stack string) string { return "/skep/stacks/" + stack + "/volumes" }
 
+// CancelRestorePath returns the route that cancels the restore of a stack.
+func CancelRestorePath(stack string) string { return "/skep/stacks/" + stack + "/cancel-restore" }
+
 // StackVolume is a volume, a directory or a file with data of a stack.
 type StackVolume struct {
 	Name string

@@ -229,7 +229,7 @@ func restoreRemedy(v *store.View, labels map[string]string) string {
 	if h == nil { // an earlier release has begun or interrupted it
 		return "Run " + skeplabel.RestoreCommand(labels) + " again if that was interrupted."
 	}
-	return "Wait: the leader finishes it by itself."
+	return "Wait: the leader finishes it by itself. Or undo it: skep volume move --cancel --stack " + labels[swarmv1.LabelStack] + "."
 }
 
 // stuckHandovers returns a fault for each import or restore that cannot finish.

@@ -95,7 +95,12 @@ func fulfills(m *localvolume.Move, want replacement.MoveRequest) bool {
 
 // CancelMove implements skepv1.VolumesServer.
 func (s *Server) CancelMove(ctx context.Context, req *skepv1.CancelMoveRequest) (*skepv1.CancelMoveResponse, error) {
-	err := s.store.Update(ctx, func(tx *store.Tx) error { return replacement.Cancel(tx, req.GetVolume(), time.Now()) })
+	err := s.store.Update(ctx, func(tx *store.Tx) error {
+		if req.GetStack() != "" {
+			return replacement.CancelRestore(tx, req.GetStack(), time.Now())
+		}
+		return replacement.Cancel(tx, req.GetVolume(), time.Now())
+	})
 	return &skepv1.CancelMoveResponse{}, toStatus(err)
 }
 

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
@@ -235,9 +237,21 @@ func Cancel(tx *store.Tx, volume string, now time.Time) error {
 	if r.Move == nil {
 		return records.Conflict("volume %s is not being moved", volume)
 	}
-	op := records.OperationOf(tx.View, r.Move.ID)
+	return cancel(tx, records.OperationOf(tx.View, r.Move.ID), "volume "+volume, now)
+}
+
+// CancelRestore is Cancel for the restore of a stack, which may have no volume.
+func CancelRestore(tx *store.Tx, stack string, now time.Time) error {
+	h := records.RestoreOf(tx.View, stack)
+	if h == nil {
+		return errdefs.ErrNotFound.WithMessage("the stack " + stack + " is not being restored")
+	}
+	return cancel(tx, records.OperationOf(tx.View, h.ID), "the stack "+stack, now)
+}
+
+func cancel(tx *store.Tx, op *records.Operation, subject string, now time.Time) error {
 	if !op.MayUndo() && op.Handover.Error == "" {
-		return records.Conflict("the %s of volume %s is replacing its files; wait until it has ended", op.Kind, volume)
+		return records.Conflict("the %s of %s is replacing its files; wait until it has ended, or has reported an error", op.Kind, subject)
 	}
 	return undo(tx, op, "a user has canceled it", false, now)
 }
