@@ -9,7 +9,7 @@ import (
 )
 
 // Version is skep's own version, as `skep version` and the API report it. Raise it after each release.
-const Version = "0.5.0"
+const Version = "0.6.0"
 
 // Commit returns the Git revision that the program was built from: all of it if it was built in
 // a checkout, its beginning if it was installed by the go command, and "unknown" if the build
