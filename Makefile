@@ -22,7 +22,7 @@ SIMULATION = ./internal/swarm/manager/simulation
 UNIT_WITHOUT_SIMULATION = $$(go list $(UNIT) | grep -v /simulation$$)
 # The longest packages start first: at the end they would leave the processors idle.
 INTEGRATION = $(addprefix ./test/,volumes upgrade swarm deploy oddstacks network virtualengine docs imagegc reach users stores images ha) \
-	  $$(go list ./test/... | grep -vE '/(ui|takeover|chaos|demo|examples|failover|notify|replacing|snapshots)$$')
+	  $$(go list ./test/... | grep -vE '/(ui|takeover|chaos|demo|examples|failover|notify|panics|replacing|snapshots)$$')
 # With this overlay of Go's runtime, a seed gives the same run each time: see internal/testing/repeatable.
 OVERLAY = bin/overlay/overlay.json
 
@@ -127,7 +127,7 @@ test-integration: setup-tests build ## the suites of test/ on real engines, with
 	@$(GOTEST) -count=1 -p 4 -parallel 2 -timeout 40m $(INTEGRATION)
 
 test-outages: setup-tests build ## automatic failovers, messages, snapshots, the demo and the examples; they mostly wait
-	@$(GOTEST) -count=1 -p 4 -timeout 30m $(addprefix ./test/,snapshots examples notify failover replacing demo)
+	@$(GOTEST) -count=1 -p 4 -timeout 30m $(addprefix ./test/,snapshots examples notify failover panics replacing demo)
 
 test-oldest: setup-tests build ## tasks, images and skep takeover on the oldest supported engine
 	@DOCKERD= ENGINE=$(OLDEST_ENGINE) $(GOTEST) -count=1 -short -p 1 -parallel 2 -timeout 30m \
@@ -208,7 +208,7 @@ test-machines: setup ## the package on virtual machines with Debian's kernel; ne
 	ARCHS=amd64 packaging/build.sh bin/machines
 	packaging/machines/test.sh bin/machines $(JOURNEYS)
 
-release: ## packages, archives of the client and checksums of a tag, in bin/release: TAG=v0.5.0
+release: ## packages, archives of the client and checksums of a tag, in bin/release: TAG=v0.6.0
 	packaging/release.sh "$(TAG)" bin/release
 
 ## Installing; the targets above do that by themselves

@@ -22,6 +22,7 @@ import (
 	"github.com/skep/skep/internal/lib/faultlog"
 	"github.com/skep/skep/internal/lib/gcpace"
 	"github.com/skep/skep/internal/lib/memtrim"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/engineinfo"
@@ -82,6 +83,8 @@ type DaemonConfig struct {
 	RunHere   bool
 	Node      node.Config
 	Logger    *slog.Logger
+
+	catcher *panics.Catcher // set by Daemon
 }
 
 const (
@@ -101,6 +104,8 @@ func Daemon(ctx context.Context, cfg DaemonConfig) error {
 	journal := new(faultlog.Journal)
 	cfg.Logger = journal.Logger(cfg.Logger)
 	cfg.Node.Logger = cfg.Logger
+	cfg.catcher = panics.NewCatcher(ctx, cfg.Logger)
+	ctx = cfg.catcher.Attach(ctx)
 	if _, err := engine.ParseAddress(cfg.Engine); err != nil {
 		return fmt.Errorf("--engine: %w", err)
 	}
@@ -241,7 +246,7 @@ func assemble(
 	d.leases = lease.New(lease.Config{
 		Ask: d.node.Leases, Fences: d.executor, Engine: d.executor,
 		File: filepath.Join(cfg.RunDir, "leases"), Findings: cfg.Node.Findings,
-		VouchFile: filepath.Join(cfg.Node.Dir, "vouched.json"), DescriptionChanged: d.descriptionChanged.Notify,
+		VouchFile: filepath.Join(cfg.Node.Dir, "vouched.json"), DescriptionChanged: d.descriptionChanged.Notify, Panics: cfg.catcher,
 		Probe: func(ctx context.Context, volume string) error { return d.volumes.ProbeDisk(ctx, volume) },
 		AskWitness: func(ctx context.Context, nodeID, id string) bool {
 			return d.dataPlane != nil && d.dataPlane.AskWitness(ctx, nodeID, id)
@@ -324,7 +329,7 @@ func openNetworks(
 	ports := ingress.New(ingress.Config{
 		AwaitTasks: kernel.awaitTasks, Forward: kernel.forward, Machine: network.Machine{},
 		ForgetClosed: kernel.forgetClosed, ConflictsChanged: descriptionChanged,
-		File: filepath.Join(cfg.Node.Dir, "ports.json"), Findings: cfg.Node.Findings, Logger: cfg.Logger,
+		File: filepath.Join(cfg.Node.Dir, "ports.json"), Findings: cfg.Node.Findings, Panics: cfg.catcher, Logger: cfg.Logger,
 	})
 	if !strings.HasPrefix(cfg.Engine, "unix://") {
 		cfg.Logger.Warn("overlay networks are disabled on this node: its engine may be on another machine",
@@ -333,7 +338,7 @@ func openNetworks(
 	}
 	plane, err := network.New(network.Config{
 		Dir: filepath.Join(cfg.Node.Dir, "network"), RunDir: filepath.Join(cfg.RunDir, "network"),
-		Ports: ports, Vouches: vouches, Findings: cfg.Node.Findings, Logger: cfg.Logger,
+		Ports: ports, Vouches: vouches, Panics: cfg.catcher, Findings: cfg.Node.Findings, Logger: cfg.Logger,
 	})
 	if err != nil {
 		cfg.Logger.Warn("overlay networks are disabled on this node", "err", err,
@@ -407,15 +412,18 @@ func (d *nodeDaemon) run(ctx context.Context, server *apiserver.Server, componen
 			}
 		})
 	}
-	running.Go(func() { d.describer.Run(serving) })
+	loop := func(name string, run func(context.Context)) {
+		running.Go(func() { panics.Loop(serving, name, run) })
+	}
+	loop("describe the node", d.describer.Run)
 	running.Go(func() { d.engines.Run(serving) })
-	running.Go(func() { d.volumes.Run(serving) })
+	loop("remove staged data", d.volumes.Run)
 	running.Go(func() { d.leases.Run(serving) })
-	running.Go(func() { d.snapshots.Run(serving) })
+	loop("schedule snapshots", d.snapshots.Run)
 	running.Go(func() { d.serveManagers(serving, d.ownManager, d.handler.OwnManagerHandler(d.cfg.EngineAPI)) })
-	running.Go(func() { d.doctor.Run(serving) })
+	loop("watch the paths to other nodes", d.doctor.Run)
 	notifier := &notify.Notifier{Store: d.node.Store, Control: d.node.Control, Send: receiver.Send}
-	running.Go(func() { notifier.Run(serving, d.doctor.Watch) })
+	loop("examine the swarm", func(ctx context.Context) { notifier.Run(ctx, d.doctor.Watch) })
 	running.Go(func() { memtrim.Run(serving) })
 	if d.cfg.PaceGC {
 		running.Go(func() { gcpace.Run(serving) })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/skep/skep/internal/daemon/apiserver"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/api/authn"
 )
 
@@ -62,6 +63,6 @@ func (d *nodeDaemon) serveUsers(ctx context.Context, server *apiserver.Server) {
 	defer checks.Wait()
 	serving, served := context.WithCancel(context.WithoutCancel(ctx))
 	defer served()
-	checks.Go(func() { d.users.auth.Run(serving) })
+	checks.Go(func() { panics.Loop(serving, "check the sessions of users", d.users.auth.Run) })
 	server.ServeUsers(ctx, d.users.auth.Wrap(d.handler), d.users.listeners)
 }

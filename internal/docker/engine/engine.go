@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 )
 
@@ -190,7 +191,7 @@ func (e *Engine) Run(ctx context.Context) {
 	delay := backoff.Backoff{Min: retryMin, Max: retryMax, Jitter: 0.5}
 	for {
 		began := time.Now()
-		err := e.connectAndServe(ctx)
+		err := panics.Contain(ctx, panics.Work{Name: "follow an engine", Object: e.Address().String()}, e.connectAndServe)
 		if ctx.Err() != nil {
 			return
 		}
@@ -218,8 +219,8 @@ func (e *Engine) connectAndServe(ctx context.Context) error {
 	}
 	e.setIdentity(id)
 	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	defer wg.Wait()
+	wg, ctx := panics.NewGroup(ctx)
+	defer func() { _ = wg.Wait() }() // its goroutines return no errors
 	defer cancel()
 
 	// Open the event stream before reading the inventory, so that no change is missed.
@@ -229,11 +230,14 @@ func (e *Engine) connectAndServe(ctx context.Context) error {
 		return fmt.Errorf("open event stream: %w", err)
 	}
 	if e.cfg.Listeners != nil {
-		wg.Go(func() { e.followTasks(ctx, stream.log) })
+		wg.Go(func() error {
+			e.followTasks(ctx, stream.log)
+			return nil
+		})
 	}
 	// changedID has a buffer of one and is never closed.
 	changedID := make(chan error, 1)
-	wg.Go(func() {
+	wg.Go(func() error {
 		e.followEvents(ctx, stream, body, func(ctx context.Context) error {
 			err := e.checkIdentity(ctx)
 			if errors.Is(err, errAnotherEngine) {
@@ -245,6 +249,7 @@ func (e *Engine) connectAndServe(ctx context.Context) error {
 			}
 			return err
 		})
+		return nil
 	})
 	if err := e.readFirst(ctx); err != nil {
 		return fmt.Errorf("first inventory: %w", err)

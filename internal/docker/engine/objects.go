@@ -123,8 +123,10 @@ func (t *containerTable) put(seq uint64, fresh []*Container, gone []string) {
 	t.order.Lock()
 	defer t.order.Unlock()
 	t.mu.Lock()
+	unlock := sync.OnceFunc(t.mu.Unlock)
+	defer unlock()
 	put, left := t.putLocked(fresh), t.dropLocked(seq, gone)
-	t.mu.Unlock()
+	unlock()
 	t.notify(put, left)
 }
 
@@ -135,6 +137,8 @@ func (t *containerTable) replace(seq, sum uint64, listed map[string]bool, fresh 
 	t.order.Lock()
 	defer t.order.Unlock()
 	t.mu.Lock()
+	unlock := sync.OnceFunc(t.mu.Unlock)
+	defer unlock()
 	put := t.putLocked(fresh)
 	var absent []string
 	for id := range t.byID {
@@ -147,7 +151,7 @@ func (t *containerTable) replace(seq, sum uint64, listed map[string]bool, fresh 
 	if t.matches(seq, listed) {
 		t.sum = sum
 	}
-	t.mu.Unlock()
+	unlock()
 	t.notify(put, left)
 }
 

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/skep/skep/internal/docker/rawjson"
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 // inspectParallel is the maximum number of concurrent inspects per engine.
@@ -53,7 +53,7 @@ func (e *Engine) readAll(ctx context.Context, seq uint64) error {
 }
 
 func readInParallel(ctx context.Context, seq uint64, reads ...func(context.Context, uint64) error) error {
-	var g errgroup.Group
+	var g panics.Group
 	g.SetLimit(listParallel)
 	for _, read := range reads {
 		g.Go(func() error { return read(ctx, seq) })
@@ -277,7 +277,7 @@ func (e *Engine) inspectAll(ctx context.Context, seq uint64, list []*listedConta
 	fresh := make([]*Container, len(list))
 	var next atomic.Int64
 	// Each goroutine takes many containers, because decoding JSON first has to grow its stack.
-	g, ctx := errgroup.WithContext(ctx)
+	g, ctx := panics.NewGroup(ctx)
 	for range min(inspectParallel, len(list)) {
 		g.Go(func() error {
 			for i := next.Add(1) - 1; i < int64(len(list)); i = next.Add(1) - 1 {

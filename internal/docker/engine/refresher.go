@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 const (
@@ -105,7 +106,8 @@ func (e *Engine) refresh(ctx context.Context, set dirtySet) (left dirtySet, err 
 		wg.Go(func() {
 			err := slots.Acquire(ctx)
 			if err == nil {
-				err = do(e.seq.Add(1))
+				work := panics.Work{Name: "refresh an engine", Object: e.Address().String()}
+				err = panics.Contain(ctx, work, func(context.Context) error { return do(e.seq.Add(1)) })
 				slots.Release()
 			}
 			if err != nil {

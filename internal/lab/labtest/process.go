@@ -94,10 +94,16 @@ func (p *Process) Stop(tb testing.TB) {
 	CheckLog(tb, "skep "+p.Args[0], string(log))
 }
 
-// CheckLog fails the test if the log of a program shows a crash, a data race, or a system call that its unit refuses.
+// InjectedPanic is the value of a panic that a test causes on purpose.
+const InjectedPanic = "injected by a test"
+
+// CheckLog fails the test if the log of a program shows a panic, a data race, or a system call that its unit refuses.
+// A panic counts also if the program has contained it.
 func CheckLog(tb testing.TB, program, log string) {
 	tb.Helper()
-	for _, bad := range []string{"DATA RACE", "panic:", "fault in a request", "fatal error:", "the unit refuses"} {
+	isInjected := func(line string) bool { return strings.Contains(line, `cause="`+InjectedPanic+`"`) }
+	log = strings.Join(slices.DeleteFunc(strings.Split(log, "\n"), isInjected), "\n")
+	for _, bad := range []string{"DATA RACE", "panic:", "fault in a request", "panic while handling a call", "fatal error:", "the unit refuses"} {
 		if at := strings.Index(log, bad); at >= 0 {
 			tb.Errorf("the log of %s contains %q:\n%s", program, bad, log[at:min(len(log), at+4000)])
 		}

@@ -36,6 +36,8 @@ type Entry struct {
 	Text   string // the message, with its attributes
 	Remedy string // empty unless the fault lasts
 	Time   time.Time
+
+	quiet time.Duration // see Recurring; zero for other faults
 }
 
 // Logger returns a logger that writes to next and to the journal.
@@ -45,7 +47,18 @@ func (j *Journal) Logger(next *slog.Logger) *slog.Logger {
 
 // Lasting returns an attribute for a warning or an error about a fault that lasts until [Ended] is called with the
 // same ID. The log shows the remedy, which is a whole sentence.
-func Lasting(id, remedy string) slog.Attr { return slog.Any("remedy", fault{id, remedy}) }
+func Lasting(id, remedy string) slog.Attr { return slog.Any("remedy", fault{id: id, remedy: remedy}) }
+
+// Recurring is like [Lasting] for a fault that ends when it has not been logged for the time quiet. It then counts as a past error.
+func Recurring(id, remedy string, quiet time.Duration) slog.Attr {
+	return slog.Any("remedy", fault{id: id, remedy: remedy, quiet: quiet})
+}
+
+// stackKey is the key of an attribute that the journal leaves out.
+const stackKey = "stack"
+
+// Stack returns an attribute with the stack of a goroutine. Only the log shows it.
+func Stack(stack []byte) slog.Attr { return slog.String(stackKey, string(stack)) }
 
 // UntilRestart is like [Lasting] for a fault that lasts as long as the process.
 func UntilRestart(id string) slog.Attr { return Lasting(id, "Remove the cause, and restart skep.") }
@@ -63,6 +76,12 @@ func Ended(log *slog.Logger, id string) {
 func (j *Journal) Entries() (lasting, past []Entry) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	for id, e := range j.lasting {
+		if e.quiet > 0 && time.Since(e.Time) > e.quiet {
+			delete(j.lasting, id)
+			j.past = withEntry(j.past, id, Entry{Text: e.Text, Time: e.Time})
+		}
+	}
 	maps.DeleteFunc(j.past, func(_ string, e Entry) bool { return time.Since(e.Time) > retention })
 	return slices.SortedFunc(maps.Values(j.lasting), byTime), slices.SortedFunc(maps.Values(j.past), byTime)
 }
@@ -75,11 +94,11 @@ func (j *Journal) record(r slog.Record) {
 	for a := range r.Attrs {
 		if f, ok := a.Value.Any().(fault); ok {
 			lasting = f
-		} else {
+		} else if a.Key != stackKey {
 			details = append(details, fmt.Sprintf("%s: %.300s", a.Key, a.Value.Resolve()))
 		}
 	}
-	entry := Entry{ID: lasting.id, Text: r.Message, Remedy: lasting.remedy, Time: r.Time}
+	entry := Entry{ID: lasting.id, Text: r.Message, Remedy: lasting.remedy, Time: r.Time, quiet: lasting.quiet}
 	if len(details) > 0 {
 		entry.Text += " (" + strings.Join(details, ", ") + ")"
 	}
@@ -107,7 +126,10 @@ func withEntry(all map[string]Entry, key string, e Entry) map[string]Entry {
 }
 
 // fault is the value of the attribute that Lasting returns.
-type fault struct{ id, remedy string }
+type fault struct {
+	id, remedy string
+	quiet      time.Duration
+}
 
 func (f fault) LogValue() slog.Value { return slog.StringValue(f.remedy) }
 

@@ -3,10 +3,10 @@ package fanout
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 const (
@@ -30,7 +30,7 @@ type Reply[T any] struct {
 func Ask[T any](ctx context.Context, from []*engine.Engine, timeout time.Duration, call func(context.Context, *engine.Engine) (T, error)) []Reply[T] {
 	replies := make([]Reply[T], len(from))
 	slots := make(chan struct{}, maxParallelCalls)
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	for i, e := range from {
 		slots <- struct{}{}
 		wg.Go(func() {

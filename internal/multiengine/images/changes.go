@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 )
 
@@ -152,6 +153,10 @@ func (im *Images) BeginBuild(e *engine.Engine) (done func()) {
 // Run records the changes of names on engines until ctx is done.
 func (im *Images) Run(ctx context.Context) {
 	defer im.exports.stop()
+	panics.Loop(ctx, "follow the changes of images", im.followChanges)
+}
+
+func (im *Images) followChanges(ctx context.Context) {
 	var retry <-chan time.Time
 	for {
 		select {

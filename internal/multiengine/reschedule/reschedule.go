@@ -18,6 +18,7 @@ import (
 
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/multiengine/create"
 	"github.com/skep/skep/internal/multiengine/events"
@@ -201,7 +202,8 @@ func (s *Rescheduler) Run(ctx context.Context) {
 	defer s.save(ctx)
 	defer work.Wait()
 	for {
-		next := s.pass(ctx, &work)
+		var next time.Duration
+		panics.Loop(ctx, "reschedule containers", func(context.Context) { next = s.pass(ctx, &work) })
 		if !s.save(ctx) {
 			next = cmp.Or(next, maxPassInterval)
 		}
@@ -274,32 +276,7 @@ func (s *Rescheduler) save(ctx context.Context) bool {
 func (s *Rescheduler) pass(ctx context.Context, work *sync.WaitGroup) (next time.Duration) {
 	h := s.snapshot()
 	term, acting := s.term(ctx)
-	s.mu.Lock()
-	maps.DeleteFunc(s.retry, func(_ string, r retryState) bool { return time.Since(r.due) > moveRetryMax })
-	if s.cluster.InSwarm() {
-		s.loadAccepted(h)
-	}
-	s.forgetAbsent(h)
-	s.forgetRemoved(h, acting)
-	if acting {
-		s.retirePredecessorsOfStopped(h)
-	}
-	groups := s.groupReplicas(h)
-	var actions []action
-	hidden := map[string]bool{}
-	for swarmID, replicas := range groups {
-		d := decide(replicas)
-		if len(d.actions) == 0 {
-			delete(s.retry, swarmID) // so that the next failure starts with the shortest backoff
-		}
-		for _, id := range d.hidden {
-			hidden[id] = true
-		}
-		actions = append(actions, d.actions...)
-	}
-	waiting := len(actions) > 0 || len(s.toInspect) > 0 || h.down && len(s.records) > 0 || s.doubts.any()
-	s.mu.Unlock()
-
+	actions, hidden, waiting := s.plan(h, acting)
 	s.cluster.Hide(hidden)
 	s.startInspects(ctx, work, h)
 	if acting && !h.unprobed {
@@ -310,6 +287,35 @@ func (s *Rescheduler) pass(ctx context.Context, work *sync.WaitGroup) (next time
 		return min(maxPassInterval, cmp.Or(h.next, maxPassInterval))
 	}
 	return 0
+}
+
+// plan updates the records. It returns the next actions, the IDs of the containers to hide, and whether work is left.
+func (s *Rescheduler) plan(h *engineSnapshot, acting bool) (actions []action, hidden map[string]bool, waiting bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.retry, func(_ string, r retryState) bool { return time.Since(r.due) > moveRetryMax })
+	if s.cluster.InSwarm() {
+		s.loadAccepted(h)
+	}
+	s.forgetAbsent(h)
+	s.forgetRemoved(h, acting)
+	if acting {
+		s.retirePredecessorsOfStopped(h)
+	}
+	groups := s.groupReplicas(h)
+	hidden = map[string]bool{}
+	for swarmID, replicas := range groups {
+		d := decide(replicas)
+		if len(d.actions) == 0 {
+			delete(s.retry, swarmID) // so that the next failure starts with the shortest backoff
+		}
+		for _, id := range d.hidden {
+			hidden[id] = true
+		}
+		actions = append(actions, d.actions...)
+	}
+	waiting = len(actions) > 0 || len(s.toInspect) > 0 || h.down && len(s.records) > 0 || s.doubts.any()
+	return actions, hidden, waiting
 }
 
 // groupReplicas returns the replicas by swarm ID for which there may be something to do. The caller
@@ -345,7 +351,8 @@ func (s *Rescheduler) startActions(ctx context.Context, work *sync.WaitGroup, ac
 		}
 		s.inProgress[rec.SwarmID] = true
 		work.Go(func() {
-			err := s.apply(ctx, a, *rec)
+			move := panics.Work{Name: "reschedule a container", Object: rec.SwarmID}
+			err := panics.Contain(ctx, move, func(ctx context.Context) error { return s.apply(ctx, a, *rec) })
 			s.finishAction(ctx, rec.SwarmID, a, err)
 		})
 	}

@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/skep/skep/internal/docker/apifilter"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/rawjson"
 	"github.com/skep/skep/internal/docker/taskfilter"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/multiengine/fanout"
 	"github.com/skep/skep/internal/multiengine/placement"
 )
@@ -26,7 +26,7 @@ const noAnswer = "Host Not Responding"
 func (c *Cluster) AskTasks(
 	ctx context.Context, engines []*engine.Engine, q engine.TaskQuery,
 ) (tasks []*Container, silent []*engine.Engine) {
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { c.CatchUp(ctx) })
 	tasks, silent = c.ask(ctx, engines, q)

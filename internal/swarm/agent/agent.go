@@ -16,6 +16,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 )
@@ -148,7 +149,7 @@ func (a *Agent) maintainSession(ctx context.Context) error {
 	defer cancel()
 	a.contact.record(contact{at: time.Now(), period: unknownPeriod, sessionID: a.sessionID, swarmSize: a.swarmSize})
 	if a.cfg.Race != nil {
-		fallback.Go(func() { a.sendFallbackHeartbeats(ctx) })
+		fallback.Go(func() { panics.Loop(ctx, "send fallback heartbeats", a.sendFallbackHeartbeats) })
 	}
 	defer a.cfg.Outage(nil)
 	var pause time.Duration

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 const (
@@ -28,16 +29,16 @@ func (a *Agent) maintainSessionWhileEngineResponds(ctx context.Context) error {
 		var watch sync.WaitGroup
 		watch.Go(func() {
 			defer cancel()
-			a.awaitEngineFailure(sessionCtx)
+			panics.Loop(sessionCtx, "ping the engine", a.awaitEngineFailure)
 		})
 		watch.Go(func() {
 			defer cancel()
 			a.awaitHalt(sessionCtx)
 		})
-		err := a.maintainSession(sessionCtx)
+		err := panics.Retry(sessionCtx, panics.Work{Name: "keep the session"}, a.maintainSession)
 		cancel()
 		watch.Wait()
-		if err != nil || ctx.Err() != nil {
+		if err != nil && !panics.Is(err) || ctx.Err() != nil {
 			return err
 		}
 		a.cfg.Logger.Warn("the engine does not respond; no session with the managers until it does, so that they start this node's tasks elsewhere")

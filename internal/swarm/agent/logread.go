@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/model/logcursor"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -52,7 +52,7 @@ func (r *logSubscription) waitForTasks(ctx context.Context) bool {
 
 // followTasks sends lines as they are written. Tasks that start later are read from their first line.
 func (r *logSubscription) followTasks(ctx context.Context, lines chan<- *swarmv1.LogMessage) {
-	var readers sync.WaitGroup
+	var readers panics.WaitGroup
 	defer readers.Wait()
 	started := map[string]bool{}
 	for _, id := range r.request.GetCompleteTaskIds() {
@@ -78,7 +78,7 @@ func (r *logSubscription) mergeTasks(ctx context.Context, lines chan<- *swarmv1.
 		next *swarmv1.LogMessage // nil at the end
 		rest chan *swarmv1.LogMessage
 	}
-	var readers sync.WaitGroup
+	var readers panics.WaitGroup
 	defer readers.Wait()
 	var logs []*taskLog
 	for _, t := range r.worker.tasksWithLogs(r.request.GetSelector()) {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 )
 
@@ -63,7 +64,8 @@ func (w *worker) serveLogs(ctx context.Context, client swarmv1.LogBrokerClient) 
 		open[m.GetId()] = r
 		publishers.Go(func() {
 			defer r.cancel()
-			if err := r.publish(client, full); err != nil && r.ctx.Err() == nil {
+			publish := func(context.Context) error { return r.publish(client, full) }
+			if err := panics.Contain(ctx, panics.Work{Name: "publish logs"}, publish); err != nil && r.ctx.Err() == nil {
 				w.log.Warn("log subscription ended early; some log lines were not sent", "err", err)
 			}
 		})
@@ -106,7 +108,7 @@ func (r *logSubscription) publish(client swarmv1.LogBrokerClient, refuse bool) e
 func (r *logSubscription) send(stream grpc.ClientStreamingClient[swarmv1.PublishLogsMessage, swarmv1.PublishLogsResponse]) error {
 	ctx, cancel := context.WithCancel(r.ctx)
 	lines, done := make(chan *swarmv1.LogMessage), make(chan struct{})
-	var reading sync.WaitGroup
+	var reading panics.WaitGroup
 	defer reading.Wait()
 	defer cancel()
 	reading.Go(func() {

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 const (
@@ -62,7 +62,8 @@ func (a *Agent) runSession(ctx context.Context) (begun bool, err error) {
 	onOpen := func() {
 		if !begun && a.worker != nil {
 			logs.Go(func() {
-				if err := a.worker.serveLogs(ctx, swarmv1.NewLogBrokerClient(conn)); err != nil {
+				serve := func(ctx context.Context) error { return a.worker.serveLogs(ctx, swarmv1.NewLogBrokerClient(conn)) }
+				if err := panics.Retry(ctx, panics.Work{Name: "serve logs"}, serve); err != nil {
 					cancel(err)
 				}
 			})
@@ -105,7 +106,7 @@ func (a *Agent) runDispatcherStreams(ctx context.Context, conn *grpc.ClientConn,
 	a.handleMessage(first)
 	onOpen()
 
-	group, ctx := errgroup.WithContext(ctx)
+	group, ctx := panics.NewGroup(ctx)
 	if a.worker != nil {
 		a.worker.beginSession()
 		group.Go(func() error { return a.worker.receiveAssignments(ctx, client, first.GetSessionId()) })

@@ -12,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -38,7 +39,40 @@ const (
 
 // reconcile starts the next step of a task, or cancels a running step that is obsolete. w.mu is
 // held here and in all functions below, up to runStep.
-func (w *worker) reconcile(c *taskState) {
+func (w *worker) reconcile(c *taskState) { w.decide(c, w.chooseStep) }
+
+// decide calls do, and reconciles the task again later if that has panicked.
+func (w *worker) decide(c *taskState, do func(*taskState)) {
+	work := panics.Work{Name: "choose the step of a task", Object: serviceOf(c.task)}
+	err := panics.Try(w.ctx, work, func(context.Context) error {
+		do(c)
+		return nil
+	})
+	failure, hasPanicked := errors.AsType[*panics.Failure](err)
+	if !hasPanicked || c.awaitsRetry || w.ctx.Err() != nil {
+		return
+	}
+	c.awaitsRetry = true
+	w.runningSteps.Go(func() {
+		_ = backoff.Sleep(w.ctx, time.Until(failure.RetryAt)) // reconcile checks the context
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		c.awaitsRetry = false
+		w.reconcile(c)
+	})
+}
+
+// goFor runs work on a task in a goroutine, and repeats it after a panic.
+func (w *worker) goFor(ctx context.Context, t *swarmv1.Task, do func(context.Context)) {
+	w.runningSteps.Go(func() { panics.LoopFor(ctx, runTask, serviceOf(t), do) })
+}
+
+// runTask names the steps of a task in the report of a panic.
+const runTask = "run a task"
+
+func serviceOf(t *swarmv1.Task) string { return t.GetServiceAnnotations().GetName() }
+
+func (w *worker) chooseStep(c *taskState) {
 	w.trackWriter(c)
 	if w.ctx.Err() != nil || !w.configured || c.removed {
 		return
@@ -87,15 +121,15 @@ func (w *worker) startStep(c *taskState, s step) {
 	}
 	t := c.task
 	if s == stepWait && extension.ReadinessOf(c.status) == extension.Awaited {
-		w.runningSteps.Go(func() { w.awaitReady(ctx, c, t) })
+		w.goFor(ctx, t, func(ctx context.Context) { w.awaitReady(ctx, c, t) })
 	}
 	shown := s == stepStart || s == stepWait || s == stepStop && !c.unassigned
 	isInherited := s == stepWait && !c.prepared
-	w.runningSteps.Go(func() {
+	var r stepResult
+	run := func(ctx context.Context) error {
 		if isInherited {
 			w.reportData(ctx, c, t)
 		}
-		var r stepResult
 		r.readiness, r.err = w.runStep(ctx, c, s, t)
 		if s == stepPrepare && r.err == nil && localvolume.TaskKeepsAnonymous(t) {
 			w.reportData(ctx, c, t)
@@ -103,6 +137,10 @@ func (w *worker) startStep(c *taskState, s step) {
 		if shown {
 			r.container, r.ports = w.containerDetails(ctx, t)
 		}
+		return r.err
+	}
+	w.runningSteps.Go(func() {
+		r.err = panics.Retry(ctx, panics.Work{Name: runTask, Object: serviceOf(t)}, run)
 		w.finishStep(ctx, c, r, p)
 	})
 }
@@ -166,7 +204,7 @@ func (w *worker) finishStep(ctx context.Context, c *taskState, r stepResult, p *
 		w.startingTasks--
 	}
 	if r.err == nil || !interrupted || isTaskExit(r.err) {
-		w.recordResult(c, s, r)
+		w.decide(c, func(c *taskState) { w.recordResult(c, s, r) })
 	}
 	w.releaseSlot(p)
 	w.reconcile(c) // first, because it is further than the queued tasks

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -68,6 +69,7 @@ type taskState struct {
 	notOrphan                bool // removeOrphans keeps it
 	removed                  bool // nothing is left of it
 	queued                   bool
+	awaitsRetry              bool // after a panic; see decide
 	reportPending            bool
 	savePending              bool
 }
@@ -97,9 +99,9 @@ func (w *worker) open(ctx context.Context, dir string) (close func(), err error)
 		}
 	}
 	var goroutines sync.WaitGroup
-	goroutines.Go(func() { w.setUpExecutor(ctx) })
+	goroutines.Go(func() { panics.Loop(ctx, "set up the executor", w.setUpExecutor) })
 	if dir != "" {
-		goroutines.Go(func() { w.runSaver(ctx) })
+		goroutines.Go(func() { panics.Loop(ctx, "save tasks", w.runSaver) })
 	}
 	return func() {
 		goroutines.Wait()
@@ -221,7 +223,7 @@ func (w *worker) applyAssignments(m *swarmv1.AssignmentsMessage) {
 	changed := w.updateTasks(m)
 	// A task must not start before all stops of the same message are known.
 	for _, c := range changed {
-		w.trackWriter(c)
+		w.decide(c, w.trackWriter)
 	}
 	for _, c := range changed {
 		w.reconcile(c)
@@ -296,7 +298,7 @@ func (w *worker) upsertTask(t *swarmv1.Task) *taskState {
 	}
 	t.DesiredState = max(t.GetDesiredState(), c.task.GetDesiredState())
 	if c.notice != "" && !sameAnonymous(c.task, t) && w.ctx.Err() == nil {
-		w.runningSteps.Go(func() { w.reportData(w.ctx, c, t) })
+		w.goFor(w.ctx, t, func(ctx context.Context) { w.reportData(ctx, c, t) })
 	}
 	c.task = t
 	w.queueSave(c)

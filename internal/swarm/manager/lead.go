@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/imagekeeper"
@@ -75,15 +76,10 @@ func (m *Manager) lead(ctx context.Context, s *services) {
 		"dispatch tasks":      s.dispatcher.Run,
 		"change roles":        roles.New(roles.Config{Store: m.store, Raft: &m.raft, NodeID: m.cfg.Identity.Subject().NodeID, Logger: m.log}).Run,
 		"rotate network keys": keymanager.New(keymanager.Config{Store: m.store, Logger: m.log}).Run,
-		"orchestrate services": orchestrator.New(orchestrator.Config{
-			Store: m.store, Others: m.cfg.Others, Confirmed: s.dispatcher.Confirmed, Logger: m.log,
-		}).Run,
-		"allocate network resources": s.allocator.Run,
-		"schedule tasks":             taskScheduler.Run,
-		"track volumes":              volumeController.Run,
-		"replace data":               replacecontroller.New(replacecontroller.Config{Checker: m.dataChecker(s), Audit: m.cfg.Audit, Logger: m.log}).Run,
-		"expire one-offs":            s.oneOffs.Run,
-		"broker logs":                s.logs.Run,
+		"track volumes":       volumeController.Run,
+		"replace data":        replacecontroller.New(replacecontroller.Config{Checker: m.dataChecker(s), Audit: m.cfg.Audit, Logger: m.log}).Run,
+		"expire one-offs":     s.oneOffs.Run,
+		"broker logs":         s.logs.Run,
 	}
 	if m.cfg.VolumeEngines != nil {
 		work["renew standbys"] = standbycontroller.Controller{
@@ -97,6 +93,16 @@ func (m *Manager) lead(ctx context.Context, s *services) {
 	if m.cfg.Measure != nil {
 		work["scale services"] = autoscaler.New(autoscaler.Config{Store: m.store, Measure: m.cfg.Measure, Logger: m.log}).Run
 	}
+	// These loops keep one state for all services.
+	for what, run := range map[string]func(context.Context) error{
+		"orchestrate services": orchestrator.New(orchestrator.Config{
+			Store: m.store, Others: m.cfg.Others, Confirmed: s.dispatcher.Confirmed, Logger: m.log,
+		}).Run,
+		"allocate network resources": s.allocator.Run,
+		"schedule tasks":             taskScheduler.Run,
+	} {
+		work[what] = func(ctx context.Context) error { return panics.Rebuild(ctx, what, m.afterPendingWrites(run)) }
+	}
 	for what, run := range work {
 		wg.Go(func() {
 			for ctx.Err() == nil {
@@ -107,10 +113,20 @@ func (m *Manager) lead(ctx context.Context, s *services) {
 	wg.Wait()
 }
 
+// afterPendingWrites delays run until the store's view has all earlier transactions. An interrupted run may have left some.
+func (m *Manager) afterPendingWrites(run func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if err := m.store.Update(ctx, func(*store.Tx) error { return nil }); err != nil {
+			return err
+		}
+		return run(ctx)
+	}
+}
+
 // retry runs f until it succeeds or ctx is canceled.
 func (m *Manager) retry(ctx context.Context, what string, f func(context.Context) error) {
 	for ctx.Err() == nil {
-		err := f(ctx)
+		err := panics.Retry(ctx, panics.Work{Name: what}, f)
 		if err == nil || ctx.Err() != nil {
 			return
 		}

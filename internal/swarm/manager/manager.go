@@ -14,6 +14,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
 	"github.com/skep/skep/internal/swarm/manager/nodeinfo"
 	"github.com/skep/skep/internal/swarm/manager/raft"
@@ -198,8 +199,14 @@ func (m *Manager) Run(ctx context.Context) error {
 		stop()
 	})
 	wg.Go(func() { m.followLeadership(working, member.raft, services) })
-	wg.Go(func() { m.followCluster(working, member.log, servers.ready, services.dispatcher.PeriodChanged) })
-	wg.Go(func() { m.enforceRevocations(working, member.raft, servers.remote) })
+	wg.Go(func() {
+		panics.Loop(working, "follow the swarm's settings", func(ctx context.Context) {
+			m.followCluster(ctx, member.log, servers.ready, services.dispatcher.PeriodChanged)
+		})
+	})
+	wg.Go(func() {
+		panics.Loop(working, "enforce revocations", func(ctx context.Context) { m.enforceRevocations(ctx, member.raft, servers.remote) })
+	})
 	wg.Go(func() { _ = services.networks.Run(working) }) // returns when working is canceled
 	select {
 	case <-ctx.Done():

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/manager/issuer"
 	"github.com/skep/skep/internal/swarm/manager/raft"
@@ -44,9 +45,11 @@ func (m *Manager) enforceRevocations(ctx context.Context, n *raft.Node, server *
 	due := wake.New() // many changes during one check need only one more
 	var watching sync.WaitGroup
 	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	watching.Go(func() {
 		for ctx.Err() == nil {
-			m.watchRights(ctx, due)
+			panics.Loop(ctx, "watch the rights of nodes", func(ctx context.Context) { m.watchRights(ctx, due) })
 		}
 	})
 	for {

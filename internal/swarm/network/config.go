@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/network/ingress"
 )
@@ -24,7 +25,9 @@ type Config struct {
 	Vouches func(nodeID, leaseID string) bool
 	// Findings gets the problems of this node's networks; nil discards them.
 	Findings *finding.Set
-	Logger   *slog.Logger
+	// Panics may be nil.
+	Panics *panics.Catcher
+	Logger *slog.Logger
 }
 
 // Ports manages the published ports of this node. ingress.Ingress implements it.

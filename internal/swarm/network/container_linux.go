@@ -15,6 +15,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/network/dns"
 	"github.com/skep/skep/internal/swarm/network/driver"
 	"github.com/skep/skep/internal/swarm/network/loadbalancer"
@@ -64,7 +65,7 @@ func (p *DataPlane) attach(is driver.Container, inherited bool) {
 		p.syncServices(c)
 		return
 	}
-	p.background.Go(func() {
+	setUp := func(context.Context) {
 		awaitNamespace(c.ctx, c.sandbox)
 		err := p.setup(c)
 		const failed = "cannot set up DNS and load balancing for a container; retrying"
@@ -75,7 +76,8 @@ func (p *DataPlane) attach(is driver.Container, inherited bool) {
 		}
 		p.reportOf(c, "setup", nil, failed)
 		p.syncServices(c)
-	})
+	}
+	p.background.Go(func() { panics.LoopFor(c.ctx, "set up a container's network", c.sandbox, setUp) })
 }
 
 // FinishSetup sets up DNS and load balancing for a started task's container, if that is not done yet. It returns

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/network/dns"
@@ -87,7 +88,7 @@ func New(cfg Config) (_ *DataPlane, err error) {
 	}
 	p.log = cmp.Or(p.log, slog.New(slog.DiscardHandler))
 	p.cfg.Plugins = cmp.Or(cfg.Plugins, "/run/docker/plugins")
-	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.ctx, p.cancel = context.WithCancel(cfg.Panics.Attach(context.Background()))
 	// An engine whose first name server does not respond takes 4 s to try the next one.
 	p.dns = dns.New(dns.Config{Logger: p.log, Patience: 5 * time.Second})
 	if err := checkCapabilities(); err != nil {
@@ -142,12 +143,12 @@ func (p *DataPlane) Run(ctx context.Context) error {
 	for _, c := range p.driver.Containers() {
 		p.attach(c, true)
 	}
-	p.background.Go(func() { p.addresses.run(p.ctx) })
-	p.background.Go(p.watchFirewall)
-	p.background.Go(p.runProbes)
-	p.background.Go(p.runGrowth)
-	p.background.Go(func() {
-		for backoff.Sleep(p.ctx, repairInterval) == nil {
+	p.goLoop("release addresses", p.addresses.run)
+	p.goLoop("watch the firewall", p.watchFirewall)
+	p.goLoop("answer probes", p.runProbes)
+	p.goLoop("add backends", p.runGrowth)
+	p.goLoop("repair networks", func(ctx context.Context) {
+		for backoff.Sleep(ctx, repairInterval) == nil {
 			p.checkAttachments()
 			p.repairIngress()
 			p.checkOverlaps() // after the repair, which may remove a route that overlaps
@@ -155,11 +156,16 @@ func (p *DataPlane) Run(ctx context.Context) error {
 			p.report("encrypted tunnels", err, "cannot repair the encrypted tunnels to other nodes")
 		}
 	})
-	p.background.Go(func() {
-		err := p.encryption.rotate(p.ctx)
+	p.goLoop("rotate the key of tunnels", func(ctx context.Context) {
+		err := p.encryption.rotate(ctx)
 		p.report("key rotation", err, "key rotation for encrypted networks has failed; this node keeps its key")
 	})
 	return p.driver.Serve(ctx, l)
+}
+
+// goLoop runs a loop until the data plane stops.
+func (p *DataPlane) goLoop(name string, run func(context.Context)) {
+	p.background.Go(func() { panics.Loop(p.ctx, name, run) })
 }
 
 // SetPort sets the UDP port for traffic between nodes that the swarm is configured with; see
@@ -191,7 +197,12 @@ func (p *DataPlane) Follow(ctx context.Context, m Member) {
 	p.addresses.setNode(m.NodeID)
 	p.resumePortRules()
 	p.addresses.setConnect(m.Connect) // from now on containers can attach
-	networkclient.New(networkclient.Config{Connect: m.Connect, Apply: p.applyState, Current: p.onSynced, Heard: p.onMessage, Path: filepath.Join(p.cfg.RunDir, membersFile), Logger: p.log}).Run(ctx)
+	panics.Loop(ctx, "follow networks", func(ctx context.Context) {
+		networkclient.New(networkclient.Config{
+			Connect: m.Connect, Apply: p.applyState, Current: p.onSynced, Heard: p.onMessage,
+			Path: filepath.Join(p.cfg.RunDir, membersFile), Logger: p.log,
+		}).Run(ctx)
+	})
 }
 
 // contactTimeout is the time without a message from a manager after which docker info shows a
@@ -245,8 +256,16 @@ func (p *DataPlane) applyState(s networkclient.State, changed []string) {
 			p.setNeighbours(id, s[id])
 		}
 	}
-	shifts := map[string]backendChanges{}
+	shifts, touched := p.updateViews(s, changed)
+	p.updateEach(touched, func(c *container) error { return p.applyChanges(c, shifts) })
+	p.log.Debug("applied changes of networks", "networks", len(changed), "containers", len(touched), "took", time.Since(began))
+}
+
+// updateViews stores the changed networks. It returns the changes of backends that cannot wait, and the containers in those networks.
+func (p *DataPlane) updateViews(s networkclient.State, changed []string) (shifts map[string]backendChanges, touched []*container) {
+	shifts = map[string]backendChanges{}
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	for _, id := range changed {
 		if s[id] == nil {
 			delete(p.networks, id)
@@ -267,10 +286,7 @@ func (p *DataPlane) applyState(s networkclient.State, changed []string) {
 			shifts[id] = shift
 		}
 	}
-	touched := p.containersIn(changed)
-	p.mu.Unlock()
-	p.updateEach(touched, func(c *container) error { return p.applyChanges(c, shifts) })
-	p.log.Debug("applied changes of networks", "networks", len(changed), "containers", len(touched), "took", time.Since(began))
+	return shifts, p.containersIn(changed)
 }
 
 // containersIn returns the containers that are in one of the networks. p.mu is held.
@@ -291,7 +307,8 @@ func (p *DataPlane) updateEach(containers []*container, update func(*container) 
 	changing.SetLimit(maxParallelUpdates)
 	for _, c := range containers {
 		changing.Go(func() error {
-			p.reportBackends(c, update(c))
+			work := panics.Work{Name: "update the backends of a container", Object: c.sandbox}
+			p.reportBackends(c, panics.Contain(p.ctx, work, func(context.Context) error { return update(c) }))
 			return nil
 		})
 	}

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -31,16 +32,16 @@ type firewallWatch struct {
 
 // watchFirewall restores skep's rules in the machine's namespace whenever another program changes them, and
 // reports what it cannot restore. It starts when this node is in a swarm, and ends with the DataPlane.
-func (p *DataPlane) watchFirewall() {
+func (p *DataPlane) watchFirewall(ctx context.Context) {
 	if !p.hasStoredPortRules() { // with them, the engine may have started while skep did not run
 		select {
 		case <-p.portKnown:
-		case <-p.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
 	}
 	w := &firewallWatch{plane: p}
-	if err := firewall.Watch(p.ctx, w.check); err != nil {
+	if err := firewall.Watch(ctx, w.check); err != nil {
 		p.cfg.Findings.Replace("firewall", finding.Finding{
 			Check:  finding.Firewall,
 			Cause:  fmt.Sprintf("skep cannot watch the firewall, so its rules do not return after a reload: %v.", err),

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -19,19 +20,19 @@ func (p *DataPlane) deferGrowth(network string) {
 }
 
 // runGrowth applies deferred changes of backends until the data plane ends.
-func (p *DataPlane) runGrowth() {
+func (p *DataPlane) runGrowth(ctx context.Context) {
 	delay := backoff.Backoff{Min: minGrowthDelay, Max: maxGrowthDelay}
 	for {
 		idleSince := time.Now()
 		select {
 		case <-p.growthWake:
-		case <-p.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
 		if time.Since(idleSince) > minGrowthDelay {
 			delay.Reset()
 		}
-		if delay.Wait(p.ctx) != nil {
+		if delay.Wait(ctx) != nil {
 			return
 		}
 		p.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/network/pathprobe"
 	"github.com/skep/skep/internal/swarm/network/wireguard"
 )
@@ -87,7 +88,7 @@ func (s *encryption) probeSettings() (keys []pathprobe.Key, port uint16, open bo
 }
 
 // runProbes keeps the tunnels for probes open while this node is in a swarm, until the data plane stops.
-func (p *DataPlane) runProbes() {
+func (p *DataPlane) runProbes(ctx context.Context) {
 	defer p.setProbeTunnel(pathprobe.VXLAN, netip.AddrPort{})
 	defer p.setProbeTunnel(pathprobe.WireGuard, netip.AddrPort{})
 	retry := time.NewTicker(probeRetryInterval)
@@ -112,7 +113,7 @@ func (p *DataPlane) runProbes() {
 		select {
 		case <-p.probes.changed:
 		case <-retry.C:
-		case <-p.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
 	}
@@ -138,7 +139,10 @@ func (p *DataPlane) setProbeTunnel(kind pathprobe.Kind, end netip.AddrPort) {
 	p.probes.tunnels[kind] = t
 	p.probes.mu.Unlock()
 	if t.Tunnel != nil {
-		p.background.Go(func() { t.Serve(func(packet []byte) { p.probes.prober.Receive(kind, packet) }) })
+		receive := func(packet []byte) {
+			panics.Run(p.ctx, "receive a probe", "", func(context.Context) { p.probes.prober.Receive(kind, packet) })
+		}
+		p.background.Go(func() { t.Serve(receive) })
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
 	"github.com/skep/skep/internal/swarm/transport/ca"
 )
@@ -112,7 +112,10 @@ func (m *membership) receiveAnnouncements(ctx context.Context) {
 	for {
 		select {
 		case in := <-m.incoming:
-			handlers.Go(func() error { m.handleAnnouncement(ctx, in); return nil })
+			handlers.Go(func() error {
+				panics.Run(ctx, "handle an announcement", "", func(ctx context.Context) { m.handleAnnouncement(ctx, in) })
+				return nil
+			})
 		case <-ctx.Done():
 			return
 		}
@@ -155,7 +158,7 @@ func (m *membership) managerAddresses() map[string]string {
 func (m *membership) adoptAddresses(ctx context.Context, managers []peer) {
 	known := m.managerAddresses()
 	delete(known, m.identity.Subject().NodeID)
-	var checks sync.WaitGroup
+	var checks panics.WaitGroup
 	defer checks.Wait()
 	for _, p := range managers {
 		old, ok := known[p.NodeID]

@@ -12,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/agent"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/raft/raftlog"
@@ -179,9 +180,13 @@ func (m *membership) runManager(ctx context.Context) error {
 	it := manager.New(cfg)
 	var supervising sync.WaitGroup
 	supervising.Go(func() { m.superviseManager(ctx, cancel, it) })
-	supervising.Go(func() { m.announceMoves(ctx, it) })
-	supervising.Go(func() { m.postClones(ctx) })
-	supervising.Go(func() { m.stopIfRemovedWithoutLog(ctx, stop, it) })
+	supervising.Go(func() {
+		panics.Loop(ctx, "announce a new address", func(ctx context.Context) { m.announceMoves(ctx, it) })
+	})
+	supervising.Go(func() { panics.Loop(ctx, "report clones", m.postClones) })
+	supervising.Go(func() {
+		panics.Loop(ctx, "watch for this manager's removal", func(ctx context.Context) { m.stopIfRemovedWithoutLog(ctx, stop, it) })
+	})
 	supervising.Go(func() {
 		select {
 		case <-m.addressChanged: // its listener and all its connections have the former address

@@ -13,6 +13,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent"
 	"github.com/skep/skep/internal/swarm/manager"
@@ -143,9 +144,10 @@ func (m *membership) participate(ctx context.Context, identity *ca.Identity) (re
 	m.agent.Store(worker)
 
 	var wg sync.WaitGroup
-	for what, run := range map[string]func(context.Context) error{
-		"agent": worker.Run, "renewal of the certificate": m.renewer.Run,
-	} {
+	renew := func(ctx context.Context) error {
+		return panics.Retry(ctx, panics.Work{Name: "renew the certificate"}, m.renewer.Run)
+	}
+	for what, run := range map[string]func(context.Context) error{"agent": worker.Run, "renewal of the certificate": renew} {
 		wg.Go(func() {
 			err := run(ctx)
 			if errors.Is(err, agent.ErrClone) {
@@ -157,7 +159,7 @@ func (m *membership) participate(ctx context.Context, identity *ca.Identity) (re
 			}
 		})
 	}
-	wg.Go(func() { m.persistRemotes(ctx) })
+	wg.Go(func() { panics.Loop(ctx, "save the known managers", m.persistRemotes) })
 	changed := identity.Changed()
 	wg.Go(func() {
 		for {
@@ -173,11 +175,13 @@ func (m *membership) participate(ctx context.Context, identity *ca.Identity) (re
 	})
 	wg.Go(func() { m.serveEngine(ctx) })
 	wg.Go(func() { m.followNetworks(ctx) })
-	wg.Go(func() { m.manage(ctx) })
-	wg.Go(func() { m.receiveAnnouncements(ctx) })
+	wg.Go(func() { m.manage(ctx) }) // it runs Raft, so a panic ends the process
+	wg.Go(func() { panics.Loop(ctx, "receive announcements", m.receiveAnnouncements) })
 	if !m.node.cfg.Ephemeral {
-		wg.Go(func() { m.watchAddresses(ctx, worker.Refresh) })
-		wg.Go(func() { m.listenWhileLost(ctx) })
+		wg.Go(func() {
+			panics.Loop(ctx, "watch the machine's addresses", func(ctx context.Context) { m.watchAddresses(ctx, worker.Refresh) })
+		})
+		wg.Go(func() { panics.Loop(ctx, "listen for managers that have moved", m.listenWhileLost) })
 	}
 	wg.Wait()
 	return wasRefused(ctx)

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/transport/ca"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
@@ -68,7 +68,7 @@ func (m *membership) followNetworks(ctx context.Context) {
 const connectTimeout = 500 * time.Millisecond
 
 func (m *membership) eachManager(ctx context.Context, do func(*grpc.ClientConn)) {
-	var asked sync.WaitGroup
+	var asked panics.WaitGroup
 	defer asked.Wait()
 	if own := m.ownManager(); own != nil {
 		if conn, err := own.Connect(); err == nil {

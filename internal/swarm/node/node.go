@@ -16,6 +16,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/audit"
 	"github.com/skep/skep/internal/lib/diskspace"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/agent/executor"
@@ -153,7 +154,7 @@ func (n *Node) Run(ctx context.Context, components Components) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	if !n.cfg.Ephemeral {
-		watching.Go(func() { n.watchHealth(ctx) })
+		watching.Go(func() { panics.Loop(ctx, "watch the node's health", n.watchHealth) })
 	}
 	if n.cfg.Join != nil {
 		n.joinAtStart(ctx)

@@ -8,10 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/transport/ca"
@@ -162,7 +161,7 @@ func uninformedWorkers(own *manager.Manager, listen string, all bool) (workers [
 
 // forEach calls do for 0 to n-1, maxAnnouncing at a time, and waits for all.
 func forEach(n int, do func(i int)) {
-	var calls errgroup.Group
+	var calls panics.Group
 	calls.SetLimit(maxAnnouncing)
 	for i := range n {
 		calls.Go(func() error { do(i); return nil })

@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 )
 
@@ -89,15 +90,15 @@ func newCollector(cfg Config, api engineAPI, usedOf func(string) (float64, error
 // Run works until ctx is done, then saves the records.
 func (c *Collector) Run(ctx context.Context) {
 	var parts sync.WaitGroup
-	parts.Go(func() { c.followEvents(ctx) })
-	parts.Go(func() { c.saveChanges(ctx) })
+	parts.Go(func() { panics.Loop(ctx, "follow the use of images", c.followEvents) })
+	parts.Go(func() { panics.Loop(ctx, "save the use of images", c.saveChanges) })
 	parts.Go(func() {
 		for backoff.Sleep(ctx, checkInterval) == nil {
-			c.measure()
+			panics.Run(ctx, "measure the engine's disk", "", func(context.Context) { c.measure() })
 		}
 	})
 	if c.cfg.Threshold > 0 {
-		parts.Go(func() { c.collectRepeatedly(ctx) })
+		parts.Go(func() { panics.Loop(ctx, "remove unused images", c.collectRepeatedly) })
 	}
 	parts.Wait()
 	c.save()

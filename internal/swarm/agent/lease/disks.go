@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/lists"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/finding"
 )
@@ -81,7 +82,8 @@ func (k *Keeper) probeDisks(ctx context.Context) {
 }
 
 func (k *Keeper) runProbe(ctx context.Context, volume string, p *probe) {
-	err := k.cfg.Probe(ctx, volume)
+	work := panics.Work{Name: "probe a disk", Object: volume}
+	err := panics.Contain(ctx, work, func(ctx context.Context) error { return k.cfg.Probe(ctx, volume) })
 	k.disks.mu.Lock()
 	defer k.disks.mu.Unlock()
 	if errors.Is(err, ErrBrokenDisk) {

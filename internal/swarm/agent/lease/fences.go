@@ -10,6 +10,7 @@ import (
 	"time"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 // fenceTimeout limits one change of a fence.
@@ -81,8 +82,8 @@ type fenceSetter struct {
 	byTask map[string]*fence
 }
 
-func newFenceSetter(fences Fences) *fenceSetter {
-	ctx, cancel := context.WithCancel(context.Background())
+func newFenceSetter(fences Fences, catcher *panics.Catcher) *fenceSetter {
+	ctx, cancel := context.WithCancel(catcher.Attach(context.Background()))
 	return &fenceSetter{fences: fences, ctx: ctx, cancel: cancel, byTask: map[string]*fence{}}
 }
 
@@ -147,7 +148,8 @@ func (s *fenceSetter) begin(taskID string, f *fence) {
 	f.active = c
 	s.running.Go(func() {
 		defer s.finish(taskID, f)
-		c.err = s.apply(taskID, c.access)
+		work := panics.Work{Name: "set the fence of a task", Object: taskID}
+		c.err = panics.Contain(s.ctx, work, func(context.Context) error { return s.apply(taskID, c.access) })
 	})
 }
 

@@ -21,6 +21,7 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/lastseen"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -43,7 +44,7 @@ const (
 // ErrOldManagers means that no manager has answered, and that one is too old to know of leases.
 var ErrOldManagers = errors.New("the managers do not support leases")
 
-// Config configures a Keeper. Engine, Probe, DescriptionChanged and Findings may be nil.
+// Config configures a Keeper. Engine, Probe, DescriptionChanged, Findings and Panics may be nil.
 type Config struct {
 	// Ask returns a manager's answer, from a state that is not older than the call.
 	Ask func(context.Context) (*skepv1.LeasesResponse, error)
@@ -61,6 +62,7 @@ type Config struct {
 	// DescriptionChanged is called when the result of [Keeper.Plugins] has changed. It must not block.
 	DescriptionChanged func()
 	Findings           *finding.Set
+	Panics             *panics.Catcher
 }
 
 // Keeper keeps the leases of a node. It is safe for concurrent use.
@@ -101,7 +103,7 @@ func New(cfg Config) *Keeper {
 	k.began = time.Now()
 	k.shortened = wake.New()
 	k.halted = wake.New()
-	k.fences = newFenceSetter(cfg.Fences)
+	k.fences = newFenceSetter(cfg.Fences, cfg.Panics)
 	k.ends = map[string]time.Time{}
 	data, err := os.ReadFile(cfg.File)
 	k.mayHaveFences = err == nil
@@ -114,11 +116,14 @@ func New(cfg Config) *Keeper {
 func (k *Keeper) Run(ctx context.Context) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	if k.cfg.Engine != nil {
-		watching.Go(func() { k.watchEngine(ctx) })
+		watching.Go(func() { panics.Loop(ctx, "watch the engine for leases", k.watchEngine) })
 	}
+	panics.Loop(ctx, "keep leases", k.renew)
+	k.fences.stop()
+}
+
+func (k *Keeper) renew(ctx context.Context) {
 	var probed time.Time
 	for {
 		if time.Since(probed) >= probeInterval {
@@ -128,7 +133,6 @@ func (k *Keeper) Run(ctx context.Context) {
 		err := k.readIfNeeded(ctx)
 		k.report()
 		if k.pause(ctx, err) != nil {
-			k.fences.stop()
 			return
 		}
 	}

@@ -4,10 +4,10 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -35,7 +35,7 @@ func (k *Keeper) accept(answer *skepv1.LeasesResponse, asked time.Time) {
 // askWitnesses extends each lease as soon as its own witness has vouched for it.
 func (k *Keeper) askWitnesses(ctx context.Context) {
 	asked := time.Now()
-	var asking sync.WaitGroup
+	var asking panics.WaitGroup
 	for _, l := range k.answer.Load().GetHeld() {
 		asking.Go(func() {
 			if k.cfg.AskWitness(ctx, l.GetPeerId(), l.GetId()) {

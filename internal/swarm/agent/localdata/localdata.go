@@ -23,6 +23,7 @@ import (
 
 	"github.com/skep/skep/internal/lib/coalesce"
 	"github.com/skep/skep/internal/lib/durable"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -106,7 +107,10 @@ func (m *Machine) read(ctx context.Context, name string, examine func(context.Co
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		data, err = m.reads.Do(ctx, name, examine)
+		err = panics.Contain(ctx, panics.Work{Name: "examine data", Object: name}, func(ctx context.Context) (err error) {
+			data, err = m.reads.Do(ctx, name, examine)
+			return err
+		})
 	}()
 	select {
 	case <-done:

@@ -10,10 +10,11 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 // Files are a tar archive for a volume; see volumestatus.FilesSuffix and ImportSuffix.
@@ -53,7 +54,7 @@ func (n Node) upload(ctx context.Context, r *http.Request, files Files, patience
 	if err != nil {
 		return explainUnsupported(err)
 	}
-	var sending sync.WaitGroup // the node may answer before it has read everything
+	var sending panics.WaitGroup // the node may answer before it has read everything
 	defer sending.Wait()
 	defer files.Interrupt()
 	defer conn.Close()

@@ -11,10 +11,10 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
@@ -134,7 +134,7 @@ func (r *relay) connect(export, stage *http.Request) error {
 	defer target.Close()
 
 	// The target may answer before it has read everything.
-	var sending sync.WaitGroup
+	var sending panics.WaitGroup
 	defer sending.Wait()
 	sending.Go(func() {
 		stage.Body, stage.ContentLength = relayBody{r}, -1

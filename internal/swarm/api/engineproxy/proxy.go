@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/eventfeed"
 	"github.com/skep/skep/internal/swarm/api/historyapi"
@@ -143,7 +144,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) { p.handler.Se
 // the engine. Requests may be served before and after.
 func (p *Proxy) Run(ctx context.Context) error {
 	defer p.engine.transport.CloseIdleConnections()
-	return p.feed.Run(ctx)
+	return panics.Retry(ctx, panics.Work{Name: "publish events"}, p.feed.Run)
 }
 
 // route passes a request to its handler and writes the error that the handler returns.

@@ -8,12 +8,10 @@ import (
 	"net/http"
 	"path"
 	"slices"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -68,10 +66,10 @@ func (s Router) askAll(ctx context.Context, view *store.View, names ...string) m
 	for _, name := range names {
 		all[name] = make([]volumestatus.Found, len(nodes))
 	}
-	var asking sync.WaitGroup
+	var asking panics.WaitGroup
 	for i, n := range nodes {
 		asking.Go(func() {
-			var questions errgroup.Group
+			var questions panics.Group
 			questions.SetLimit(maxQuestions)
 			for name, answers := range all {
 				questions.Go(func() error {

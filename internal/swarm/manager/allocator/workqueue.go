@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -166,6 +167,7 @@ const (
 	maxObject = store.MaxTransaction - 64<<10
 
 	tooLarge = exhaustedError("its spec is too large for anything to be added")
+	skipped  = exhaustedError("a bug in skep has stopped the work on it; see skep doctor")
 )
 
 // work allocates resources for everything in todo.
@@ -174,7 +176,7 @@ func (a *Allocator) work(ctx context.Context, todo *workQueue) error {
 		err := a.store.UpdateBatch(ctx, func(tx *store.Tx) error {
 			a.mu.Lock()
 			defer a.mu.Unlock()
-			return a.allocateBatch(tx, todo)
+			return a.allocateBatch(tx, todo, panics.CursorOf(ctx))
 		})
 		if err != nil {
 			return err
@@ -204,10 +206,10 @@ func (c *workQueue) dropComplete(view *store.View) {
 
 // allocateBatch processes as much as fits into a transaction. Networks come first, because the
 // others need them.
-func (a *Allocator) allocateBatch(tx *store.Tx, todo *workQueue) error {
+func (a *Allocator) allocateBatch(tx *store.Tx, todo *workQueue, cursor *panics.Cursor) error {
 	b, now := a.allocationsFor(tx), a.now()
 	b.invalidateOnDiscard(tx)
-	t := &batch{Allocator: a, tx: tx}
+	t := &batch{Allocator: a, tx: tx, cursor: cursor}
 	for ; len(todo.ended) > 0 && t.size < store.BatchSize; todo.ended = todo.ended[1:] {
 		if gone := tx.Tasks.Get(todo.ended[0]); gone != nil {
 			t.size += gone.SizeVT()
@@ -246,8 +248,9 @@ func (a *Allocator) allocateBatch(tx *store.Tx, todo *workQueue) error {
 // batch is one of the allocator's own transactions.
 type batch struct {
 	*Allocator
-	tx   *store.Tx
-	size int
+	tx     *store.Tx
+	size   int
+	cursor *panics.Cursor
 }
 
 type object interface {
@@ -273,9 +276,11 @@ func allocateEach[T object](t *batch, open, blocked map[string]bool, get func(id
 			return nil
 		}
 		delete(open, o.GetId())
-		with, err := none, error(tooLarge)
+		var with T
+		var err error = tooLarge
 		if o.SizeVT() < maxObject {
-			with, err = allocate(o)
+			err = skipped
+			t.cursor.Visit(store.Annotations(o).GetName(), func() { with, err = allocate(o) })
 		}
 		if t.recordResult(o, err); err != nil {
 			blocked[o.GetId()] = true

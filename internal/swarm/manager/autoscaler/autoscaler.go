@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -96,7 +97,9 @@ func (a *Autoscaler) scaleAll(ctx context.Context) error {
 			h = &history{}
 		}
 		histories[s.GetId()] = h
-		if err := a.scale(ctx, s, p, h, samples); err != nil {
+		work := panics.Work{Name: "scale a service", Object: s.GetSpec().GetAnnotations().GetName()}
+		err := panics.Try(ctx, work, func(ctx context.Context) error { return a.scale(ctx, s, p, h, samples) })
+		if err != nil && !panics.Is(err) {
 			return err
 		}
 	}
@@ -179,7 +182,7 @@ func (a *Autoscaler) measure(
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	var mu sync.Mutex // guards what follows, and samples
-	var wg sync.WaitGroup
+	var wg panics.WaitGroup
 	measured := 0
 	slots := make(chan struct{}, maxConcurrent)
 	for _, t := range warm {

@@ -6,12 +6,12 @@ import (
 	"log/slog"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/leaderstate"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
@@ -78,7 +78,7 @@ func (d *Dispatcher) Run(ctx context.Context) error {
 	d.leader.Set(r)
 	defer d.leader.Set(nil)
 
-	group, ctx := errgroup.WithContext(ctx)
+	group, ctx := panics.NewGroup(ctx)
 	group.Go(func() error { return r.nodeWriter.run(ctx) })
 	group.Go(func() error { return r.statusWriter.run(ctx) })
 	group.Go(func() error { return r.orphanTasks(ctx) })

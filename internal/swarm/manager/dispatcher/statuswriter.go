@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -44,6 +45,8 @@ type statusWriter struct {
 	started func(took time.Duration)
 	limit   int         // maxReports
 	wake    wake.Signal // next is not empty
+	// skipped has the statuses that wait for the pause after a panic. Only run uses it.
+	skipped map[string]*swarmv1.TaskStatus
 
 	mu      sync.Mutex // guards the fields below
 	next    map[string]*swarmv1.TaskStatus
@@ -54,7 +57,7 @@ type statusWriter struct {
 func newStatusWriter(cfg Config, over <-chan struct{}) *statusWriter {
 	return &statusWriter{
 		store: cfg.Store, nodeID: cfg.NodeID, log: cfg.Logger, started: cfg.Started, limit: maxPending, done: over, wake: wake.New(),
-		next: map[string]*swarmv1.TaskStatus{},
+		next: map[string]*swarmv1.TaskStatus{}, skipped: map[string]*swarmv1.TaskStatus{},
 	}
 }
 
@@ -116,6 +119,25 @@ func isNewer(old, s *swarmv1.TaskStatus) bool {
 // run writes batches until ctx is canceled. Pending statuses are dropped then: the end of this term
 // ends all sessions, and nodes report all statuses again to the next leader.
 func (r *statusWriter) run(ctx context.Context) error {
+	return panics.Rebuild(ctx, "store the statuses of tasks", r.writeBatches)
+}
+
+// requeue takes up the statuses that an earlier call of writeBatches has left.
+func (r *statusWriter) requeue() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.Copy(r.skipped, r.writing)
+	if len(r.skipped) == 0 {
+		return
+	}
+	maps.Copy(r.skipped, r.next)
+	r.next = r.skipped
+	r.skipped = map[string]*swarmv1.TaskStatus{}
+	r.wake.Notify()
+}
+
+func (r *statusWriter) writeBatches(ctx context.Context) error {
+	r.requeue()
 	for {
 		select {
 		case <-r.wake:
@@ -155,7 +177,7 @@ func (r *statusWriter) write(ctx context.Context, batch map[string]*swarmv1.Task
 	for part := range batches(ids, store.BatchSize, size) {
 		err := writes.Update(ctx, func(tx *store.Tx) error {
 			for _, id := range part {
-				if err := applyStatus(tx, id, batch[id]); err != nil {
+				if err := r.apply(ctx, tx, id, batch[id]); err != nil {
 					return err
 				}
 			}
@@ -168,6 +190,19 @@ func (r *statusWriter) write(ctx context.Context, batch map[string]*swarmv1.Task
 		}
 	}
 	return writes.Wait(ctx)
+}
+
+// apply calls applyStatus, or keeps the status for later if that has panicked for the task's service.
+func (r *statusWriter) apply(ctx context.Context, tx *store.Tx, taskID string, s *swarmv1.TaskStatus) (err error) {
+	isApplied := false
+	panics.CursorOf(ctx).Visit(tx.Tasks.Get(taskID).GetServiceAnnotations().GetName(), func() {
+		err = applyStatus(tx, taskID, s)
+		isApplied = true
+	})
+	if !isApplied {
+		r.skipped[taskID] = s
+	}
+	return err
 }
 
 // applyStatus sets a task's status, if that has something new. A task that is to be removed once it

@@ -15,6 +15,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/lists"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -55,7 +56,7 @@ func (k Keeper) Run(ctx context.Context) error {
 		maps.DeleteFunc(restsUntil, func(_ attempt, until time.Time) bool { return time.Now().After(until) })
 		for s := range k.Store.View().Services.All() {
 			if extension.IsUnpublished(s.GetSpec().GetTask().GetContainer()) && !skeplabel.IsOneOff(s) {
-				k.keep(ctx, s, restsUntil)
+				panics.Run(ctx, "keep an image", s.GetSpec().GetAnnotations().GetName(), func(ctx context.Context) { k.keep(ctx, s, restsUntil) })
 			}
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"sync/atomic"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/transport/ca"
 )
@@ -66,8 +67,8 @@ func (i *Issuer) Run(ctx context.Context) error {
 		return err
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { i.signPending(ctx) })
-	wg.Go(func() { i.followRoot(ctx) })
+	wg.Go(func() { panics.Loop(ctx, "sign certificates", i.signPending) })
+	wg.Go(func() { panics.Loop(ctx, "rotate the root certificate", i.followRoot) })
 	wg.Wait()
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
@@ -152,7 +153,7 @@ func each(ctx context.Context, nodes []*swarmv1.Node, f func(*swarmv1.Node)) {
 		}
 		wg.Go(func() {
 			defer func() { <-free }()
-			f(node)
+			panics.Run(ctx, "issue a certificate", node.GetId(), func(context.Context) { f(node) })
 		})
 	}
 	wg.Wait()

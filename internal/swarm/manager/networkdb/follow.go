@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -155,9 +156,11 @@ func (s *Server) heartbeat() time.Duration {
 // sendNext sends what has changed, or an empty message. epoch is set only for the first call of a stream.
 func (s *Server) sendNext(f *follower, stream grpc.ServerStreamingServer[skepv1.FollowResponse], epoch string, heartbeat time.Duration) error {
 	s.mu.Lock()
+	unlock := sync.OnceFunc(s.mu.Unlock)
+	defer unlock()
 	updates, left := s.state.diff(f.node, f.sent, f.compact)
 	f.awaited = false
-	s.mu.Unlock()
+	unlock()
 	p := s.packers.Get().(*packer)
 	defer s.packers.Put(p)
 	for m := range p.pack(updates, left, maxMessage) {

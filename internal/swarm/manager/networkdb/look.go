@@ -4,6 +4,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"sync"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
@@ -19,8 +20,10 @@ func (s *Server) Look(_ *skepv1.LookRequest, stream grpc.ServerStreamingServer[s
 		return err
 	}
 	s.mu.Lock()
+	unlock := sync.OnceFunc(s.mu.Unlock)
+	defer unlock()
 	updates, _ := s.state.diff(node, map[string]uint64{}, false)
-	s.mu.Unlock()
+	unlock()
 	for m := range new(packer).pack(updates, nil, maxMessage) {
 		if err := stream.Send(m); err != nil {
 			return err

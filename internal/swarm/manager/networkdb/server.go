@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -70,7 +71,7 @@ func New(cfg Config) *Server {
 func (s *Server) Run(ctx context.Context) error {
 	defer close(s.done)
 	for {
-		err := s.follow(ctx)
+		err := panics.Retry(ctx, panics.Work{Name: "compute the state of networks"}, s.follow)
 		if ctx.Err() != nil {
 			return nil
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -46,6 +47,7 @@ func actionsOf(id string, service *swarmv1.Service, plan reconciler.Plan) (actio
 func (o *Orchestrator) apply(ctx context.Context, actions []action) (stale map[string]bool, err error) {
 	stale = make(map[string]bool)
 	batches := o.store.Pipeline()
+	cursor := panics.CursorOf(ctx)
 	for len(actions) > 0 {
 		n, skipped := 0, make(map[string]bool)
 		err := batches.Update(ctx, func(tx *store.Tx) error {
@@ -54,7 +56,9 @@ func (o *Orchestrator) apply(ctx context.Context, actions []action) (stale map[s
 				if n > 0 && size > store.BatchSize {
 					break
 				}
-				ok, err := actions[n].apply(tx)
+				var ok bool
+				var err error
+				cursor.Visit(nameOf(actions[n].serviceID, actions[n].expected), func() { ok, err = actions[n].apply(tx) })
 				if err != nil {
 					return err
 				}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/orchestrator/reconciler"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
@@ -105,6 +106,7 @@ const maxActions = 20_000
 func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, services []string) error {
 	view := o.store.View()
 	in := o.commonInput(view, q)
+	cursor := panics.CursorOf(ctx)
 	var actions []action
 	for i, id := range services {
 		if len(actions) >= maxActions {
@@ -112,25 +114,35 @@ func (o *Orchestrator) reconcileServices(ctx context.Context, q *workqueue, serv
 			break
 		}
 		in.Now, in.Service = time.Now(), view.Services.Get(id)
-		in.HeldBack = startorder.HoldsBack(view, in.Service, in.Now)
-		plan := q.plan(view, id, in)
-		if status := plan.Service.GetUpdateStatus(); status != nil {
-			o.log.Info("service update status changed", "service", id, "state", status.GetMessage())
-		}
-		if !plan.RequeueAt.IsZero() {
-			q.enqueue(id, plan.RequeueAt)
-		}
-		if len(plan.Changes) > maxActions {
-			plan.Changes = plan.Changes[:maxActions]
-			q.enqueue(id, in.Now)
-		}
-		actions = append(actions, actionsOf(id, in.Service, plan)...)
+		cursor.Visit(nameOf(id, in.Service), func() { actions = append(actions, o.planService(view, q, id, in)...) })
 	}
 	stale, err := o.apply(ctx, actions)
 	for id := range stale {
 		q.enqueue(id, time.Now())
 	}
 	return err
+}
+
+// planService returns the writes that a service needs now, and enqueues its next plan.
+func (o *Orchestrator) planService(view *store.View, q *workqueue, id string, in reconciler.Input) []action {
+	in.HeldBack = startorder.HoldsBack(view, in.Service, in.Now)
+	plan := q.plan(view, id, in)
+	if status := plan.Service.GetUpdateStatus(); status != nil {
+		o.log.Info("service update status changed", "service", id, "state", status.GetMessage())
+	}
+	if !plan.RequeueAt.IsZero() {
+		q.enqueue(id, plan.RequeueAt)
+	}
+	if len(plan.Changes) > maxActions {
+		plan.Changes = plan.Changes[:maxActions]
+		q.enqueue(id, in.Now)
+	}
+	return actionsOf(id, in.Service, plan)
+}
+
+// nameOf returns the name of a service, or its ID if it was removed.
+func nameOf(id string, s *swarmv1.Service) string {
+	return cmp.Or(s.GetSpec().GetAnnotations().GetName(), id)
 }
 
 // commonInput returns the part of the reconciler's input that is the same for all services.

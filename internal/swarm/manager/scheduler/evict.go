@@ -22,8 +22,10 @@ func (cs *clusterState) planEvictions(r *round) {
 		if tasks.Availability(n) != swarmv1.NodeSpec_ACTIVE {
 			continue // the orchestrator moves tasks from drained nodes; tasks on paused nodes stay
 		}
-		disallowed := func(t *swarmv1.Task) bool {
-			return ignoresLabels(n, t) || constraints.violated(r.view.Services.Get(t.GetServiceId()), t, before, n)
+		disallowed := func(t *swarmv1.Task) (mustLeave bool) {
+			s := r.view.Services.Get(t.GetServiceId())
+			cs.visit(t, func() { mustLeave = ignoresLabels(n, t) || constraints.violated(s, t, before, n) })
+			return mustLeave
 		}
 		for _, t := range tasksToEvict(n, slices.Collect(r.view.Tasks.ByNode(id)), disallowed) {
 			r.updates = append(r.updates, statusUpdate{task: t, status: rejected, placement: nodeset.Placement{Node: n}})

@@ -49,7 +49,7 @@ func TestApply_checksTheNodeAndTheTaskAgain(t *testing.T) {
 				return tx.Create(waiting("t"))
 			})
 			view, watch := s.store.Watch()
-			cs := newClusterState(view, s.strategy, time.Now())
+			cs := newClusterState(view, s.strategy, time.Now(), nil)
 			round := cs.plan(view, time.Now())
 			if len(round.updates) != 1 || round.updates[0].placement.Node.GetId() != "a" {
 				t.Fatalf("got the plan %v, want one update, to node a", round.updates)
@@ -88,7 +88,7 @@ func TestPlan_skipsWaitingGroupsWithoutChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	view, watch := s.store.Watch()
-	cs := newClusterState(view, s.strategy, time.Now())
+	cs := newClusterState(view, s.strategy, time.Now(), nil)
 	if err := s.apply(t.Context(), cs, cs.plan(view, time.Now())); err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +143,7 @@ func TestTasksToEvict_isDeterministicAndFreesEnough(t *testing.T) {
 
 // Tasks that other programs have created have no version.
 func TestClusterState_groupsEqualTasksWithoutASpecVersion(t *testing.T) {
-	cs := newClusterState(storetest.New(t).View(), nodeset.Spread, time.Now())
+	cs := newClusterState(storetest.New(t).View(), nodeset.Spread, time.Now(), nil)
 	for i, image := range []string{"a", "b", "a", "b", "a"} {
 		task := waiting(string(rune('0' + i)))
 		task.SpecVersion = nil

@@ -23,9 +23,9 @@ func (cs *clusterState) placeTasks(r *round, selected func(*group) bool) {
 		switch {
 		case !selected(g):
 		case g.key.successor != "":
-			cs.withOwnRoom(r, g, func() { cs.placeSuccessor(r, g) })
+			cs.visit(g.first(), func() { cs.withOwnRoom(r, g, func() { cs.placeSuccessor(r, g) }) })
 		default:
-			cs.withOwnRoom(r, g, func() { cs.placeGroup(r, g) })
+			cs.visit(g.first(), func() { cs.withOwnRoom(r, g, func() { cs.placeGroup(r, g) }) })
 		}
 	}
 }

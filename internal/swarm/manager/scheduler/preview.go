@@ -24,7 +24,7 @@ type Preview struct {
 
 // Preview returns a Preview of a view. The Scheduler need not run, and needs no Store or Network.
 func (s *Scheduler) Preview(view *store.View, now time.Time) Preview {
-	cs := newClusterState(view, s.strategy, now)
+	cs := newClusterState(view, s.strategy, now, nil)
 	cs.volumeSettings = s.volumes
 	cs.confirmed = s.confirmed
 	held, _ := s.others.Held()

@@ -55,9 +55,11 @@ func (cs *clusterState) planTaskMoves(r *round) {
 		if swarmv1.UpdatePaused(s) {
 			continue
 		}
-		if cs.spreadReplicas(r, s) {
-			cs.rebalanceAt = r.now.Add(movePause)
-		}
+		cs.cursor.Visit(s.GetSpec().GetAnnotations().GetName(), func() {
+			if cs.spreadReplicas(r, s) {
+				cs.rebalanceAt = r.now.Add(movePause)
+			}
+		})
 	}
 	r.recheckAt(cs.rebalanceAt)
 }

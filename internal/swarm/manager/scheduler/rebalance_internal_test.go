@@ -77,7 +77,7 @@ func TestRebalance(t *testing.T) {
 		objects := append(running(test.service, strings.Fields(test.on)...), openNode("a"), openNode("b"), openNode("c"))
 		s := storeWith(t, objects...)
 		now := time.Now()
-		cs := newClusterState(s.View(), nodeset.Spread, now)
+		cs := newClusterState(s.View(), nodeset.Spread, now, nil)
 		if r := cs.plan(s.View(), now); len(r.moves) > 0 || !r.requeueAt.Equal(now.Add(settleTime)) {
 			t.Errorf("%s: moved at once, or never: %v, %s", test.name, r.moves, r.requeueAt.Sub(now))
 		}
@@ -105,7 +105,7 @@ func TestRebalance_waitsUntilADiskHasRoom(t *testing.T) {
 	full.Description.Engine = &swarmv1.EngineDescription{Plugins: plugins}
 	view := storeWith(t, append(running(movable("1"), "a", "a"), openNode("a"), full)...).View()
 	now := time.Now()
-	cs := newClusterState(view, nodeset.Spread, now.Add(-settleTime))
+	cs := newClusterState(view, nodeset.Spread, now.Add(-settleTime), nil)
 	if moves := cs.plan(view, now).moves; len(moves) > 0 {
 		t.Errorf("got the moves %v to a full disk", moves)
 	}
@@ -135,7 +135,7 @@ func TestRebalance_doesNotWaitForATaskOnANodeThatIsDown(t *testing.T) {
 	}
 	view := storeWith(t, append(running(movable("1"), "a", "a"), lost, dead, openNode("a"), openNode("new"))...).View()
 	now := time.Now()
-	if moves := newClusterState(view, nodeset.Spread, now).plan(view, now.Add(settleTime)).moves; len(moves) != 1 {
+	if moves := newClusterState(view, nodeset.Spread, now, nil).plan(view, now.Add(settleTime)).moves; len(moves) != 1 {
 		t.Errorf("got %d moves, want 1", len(moves))
 	}
 }
@@ -182,7 +182,7 @@ func TestRebalance_followsTheServiceAsItIsNow(t *testing.T) {
 		service.SpecVersion.Index, service.UpdateStatus = 2, &swarmv1.UpdateStatus{State: test.state}
 		view := storeWith(t, append(objects[1:], service, openNode("a"), openNode("b"))...).View()
 		now := time.Now()
-		moves := newClusterState(view, nodeset.Spread, now).plan(view, now.Add(time.Hour)).moves
+		moves := newClusterState(view, nodeset.Spread, now, nil).plan(view, now.Add(time.Hour)).moves
 		if len(moves) != test.moves {
 			t.Errorf("%s: got %d moves, want %d", name, len(moves), test.moves)
 		}
@@ -224,11 +224,11 @@ func TestRebalance_avoidsANodeForAWhileAfterAFailedMove(t *testing.T) {
 
 	s := storeWith(t, objects...)
 	view, now := s.View(), time.Now()
-	r := newClusterState(view, nodeset.Spread, now).plan(view, now.Add(settleTime))
+	r := newClusterState(view, nodeset.Spread, now, nil).plan(view, now.Add(settleTime))
 	if len(r.moves) > 0 || r.requeueAt.IsZero() {
 		t.Errorf("tasks move at once, or never: %v, again at %v", r.moves, r.requeueAt)
 	}
-	cs := newClusterState(view, nodeset.Spread, now)
+	cs := newClusterState(view, nodeset.Spread, now, nil)
 	cs.onTaskChange(failed, nil, now)
 	pruned := storeWith(t, append(running(movable("1"), "a", "a", "a"), openNode("a"), openNode("b"))...).View()
 	if moves := cs.plan(pruned, now.Add(settleTime)).moves; len(moves) > 0 {
@@ -249,7 +249,7 @@ func TestRebalance_avoidsANodeForAWhileAfterAFailedMove(t *testing.T) {
 func targetsAt(view *store.View, after time.Duration) string {
 	var to []string
 	now := time.Now()
-	for _, m := range newClusterState(view, nodeset.Spread, now).plan(view, now.Add(after)).moves {
+	for _, m := range newClusterState(view, nodeset.Spread, now, nil).plan(view, now.Add(after)).moves {
 		to = append(to, m.to)
 	}
 	return strings.Join(to, " ")

@@ -9,6 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -101,13 +102,13 @@ func (s *Scheduler) watchAndSchedule(ctx context.Context) error {
 	view, watch := s.store.Watch(
 		store.KindNode, store.KindTask, store.KindService, store.KindNetwork, store.KindResource)
 	defer watch.Close()
-	cs := newClusterState(view, s.strategy, time.Now())
+	cs := newClusterState(view, s.strategy, time.Now(), panics.CursorOf(ctx))
 	cs.volumeSettings, cs.confirmed = s.volumes, s.confirmed
 	for {
 		held, changed := s.others.Held()
 		cs.setNonTaskClaims(held)
 		round := cs.plan(s.store.View(), time.Now())
-		err := s.startVolumeMoves(ctx, round.volumeMoves)
+		err := s.startVolumeMoves(ctx, cs, round.volumeMoves)
 		switch {
 		case err != nil:
 		case len(round.updates) > 0:

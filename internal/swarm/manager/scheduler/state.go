@@ -7,6 +7,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -56,6 +57,8 @@ type clusterState struct {
 	// failedMoves has the last task that was moved to a node and has ended there, by service and node. The task
 	// history may lose it within seconds.
 	failedMoves map[string]map[string]*swarmv1.Task
+	// cursor is nil in previews and forecasts.
+	cursor *panics.Cursor
 }
 
 // specKey identifies one version of a service's task spec.
@@ -118,9 +121,9 @@ func (g *group) resetAnswers() { g.answers = answers{} }
 
 func (g *group) hasVolumes() bool { return g.key.task != "" }
 
-func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time) *clusterState {
+func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time, cursor *panics.Cursor) *clusterState {
 	cs := &clusterState{
-		nodes: nodeset.New(), strategy: strategy,
+		nodes: nodeset.New(), strategy: strategy, cursor: cursor,
 		groups: map[groupKey]*group{}, positions: map[string]position{},
 		requirements: map[specKey]*nodeset.Group{}, changedNodes: map[string]*swarmv1.Node{},
 		successions: map[string]*succession{}, changedSuccessions: map[string]bool{},
@@ -155,6 +158,11 @@ func newClusterState(view *store.View, strategy nodeset.Strategy, now time.Time)
 		cs.onTaskChange(nil, t, now)
 	}
 	return cs
+}
+
+// visit calls do as the work on the service of t. After a panic there, the tasks of that service stay out of the queue for a while.
+func (cs *clusterState) visit(t *swarmv1.Task, do func()) {
+	cs.cursor.Visit(t.GetServiceAnnotations().GetName(), do)
 }
 
 // onCommit updates cs with the events of a store commit.
@@ -238,7 +246,7 @@ func (cs *clusterState) onTaskChange(old, t *swarmv1.Task, now time.Time) {
 		cs.recordFailedMove(t, now)
 	}
 	if needsNode(t) {
-		cs.enqueue(t)
+		cs.visit(t, func() { cs.enqueue(t) })
 	} else if needsNode(old) {
 		cs.dequeue(old.GetId())
 	}

@@ -42,7 +42,7 @@ func TestClusterState_followsTheStore(t *testing.T) {
 			}
 		}
 		view, watch := s.store.Watch()
-		cs := newClusterState(view, s.strategy, time.Now())
+		cs := newClusterState(view, s.strategy, time.Now(), nil)
 		made := 0
 		rt.Repeat(map[string]func(*rapid.T){
 			"a node comes": func(*rapid.T) {
@@ -115,7 +115,7 @@ func TestClusterState_followsTheStore(t *testing.T) {
 					}
 				}
 				checkRoom(rt, s.store.View())
-				rebuilt := newClusterState(s.store.View(), s.strategy, time.Now())
+				rebuilt := newClusterState(s.store.View(), s.strategy, time.Now(), nil)
 				if got, want := probe(cs), probe(rebuilt); !slices.Equal(got, want) {
 					rt.Fatalf("nodes selected by the updated state: %v\nby a new state: %v", got, want)
 				}

@@ -34,7 +34,9 @@ func (cs *clusterState) planVolumeMoves(r *round) {
 			continue // it follows the move of an earlier task
 		}
 		var obstacle string
-		cs.withOwnRoom(r, g, func() { obstacle = cs.planVolumeMove(r, g, users) })
+		cs.visit(g.first(), func() {
+			cs.withOwnRoom(r, g, func() { obstacle = cs.planVolumeMove(r, g, users) })
+		})
 		if obstacle != "" {
 			r.report(g, cs.explainVolumeNode(r.view, g, obstacle))
 		}
@@ -106,14 +108,14 @@ func (cs *clusterState) reserveTarget(r *round, g *group, targets []string) (pla
 
 // startVolumeMoves records the moves of a round. A move that has become impossible is skipped: the watch
 // delivers the change, and a later round decides again.
-func (s *Scheduler) startVolumeMoves(ctx context.Context, moves []volumeMove) error {
+func (s *Scheduler) startVolumeMoves(ctx context.Context, cs *clusterState, moves []volumeMove) error {
 	for _, m := range moves {
-		err := s.store.Update(ctx, func(tx *store.Tx) error {
+		err := s.store.Update(ctx, func(tx *store.Tx) (err error) {
 			if !needsNode(tx.Tasks.Get(m.group.tasks[0].GetId())) {
 				return nil
 			}
 			request := replacement.MoveRequest{Volume: m.volume, To: m.placement.Node.GetId(), Automatic: true}
-			_, _, err := replacement.StartMove(tx, request)
+			cs.visit(m.group.tasks[0], func() { _, _, err = replacement.StartMove(tx, request) })
 			return err
 		})
 		if err != nil && !errors.Is(err, errdefs.ErrConflict) && !errors.Is(err, errdefs.ErrNotFound) {

@@ -18,7 +18,7 @@ import (
 func (s *Scheduler) apply(ctx context.Context, cs *clusterState, r *round) error {
 	batches := s.store.Pipeline()
 	for rest := r.updates; len(rest) > 0; {
-		n, err := s.writeBatch(ctx, batches, rest)
+		n, err := s.writeBatch(ctx, cs, batches, rest)
 		if errors.Is(err, store.ErrTooLarge) {
 			s.log.Error("task does not fit into a transaction and cannot be assigned", "task", rest[0].task.GetId())
 			cs.dequeue(rest[0].task.GetId())
@@ -40,15 +40,15 @@ func (s *Scheduler) apply(ctx context.Context, cs *clusterState, r *round) error
 
 // writeBatch writes the first n updates in one transaction, and halves a batch that turns out too large. It returns
 // 1 and store.ErrTooLarge if the first update alone is too large.
-func (s *Scheduler) writeBatch(ctx context.Context, p *store.Pipeline, updates []statusUpdate) (n int, err error) {
+func (s *Scheduler) writeBatch(ctx context.Context, cs *clusterState, p *store.Pipeline, updates []statusUpdate) (n int, err error) {
 	err = p.Update(ctx, func(tx *store.Tx) error {
 		for n = 0; n < len(updates) && tx.Size() < store.BatchSize; n++ {
-			s.applyUpdate(tx, &updates[n])
+			cs.visit(updates[n].task, func() { s.applyUpdate(tx, &updates[n]) })
 		}
 		return nil
 	})
 	if errors.Is(err, store.ErrTooLarge) && n > 1 {
-		return s.writeBatch(ctx, p, updates[:n/2])
+		return s.writeBatch(ctx, cs, p, updates[:n/2])
 	}
 	return n, err
 }

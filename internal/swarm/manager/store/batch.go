@@ -29,14 +29,16 @@ func (s *Store) executeBatch(ctx context.Context, f func(tx *Tx) error) executed
 	case <-ctx.Done():
 		return executed{result: ctx.Err()}
 	}
-	began := time.Now()
-	x := s.execute(ctx, f)
+	defer s.endBatchTurn(time.Now())
+	return s.execute(ctx, f)
+}
+
+func (s *Store) endBatchTurn(began time.Time) {
 	if took := time.Since(began); took < time.Millisecond {
 		<-s.batchTurn
 	} else {
 		time.AfterFunc(min(2*took, maxBatchPause), func() { <-s.batchTurn })
 	}
-	return x
 }
 
 // Pipeline runs batches in order, without waiting for the commit of each. Otherwise slow commits would make the

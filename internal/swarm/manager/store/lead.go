@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 const (
@@ -144,6 +145,7 @@ func (l *leaderTerm) add(tx *Tx) {
 // propose proposes queued entries, up to maxInFlight. Only one goroutine does so at a time: that of
 // an Update, or a new one if entries are queued when another completes.
 func (s *Store) propose(l *leaderTerm) {
+	defer panics.Fatal()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l.proposing {

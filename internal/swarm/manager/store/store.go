@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 // MaxTransaction is the size limit of a transaction's changes, in bytes.
@@ -112,6 +113,7 @@ func (s *Store) execute(ctx context.Context, f func(tx *Tx) error) executed {
 		}
 	}()
 	err = f(tx)
+	defer panics.Fatal() // a panic in f has only discarded tx
 	if err == nil {
 		err = tx.err
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 const (
@@ -112,7 +113,11 @@ func (r *resolver) startQuery(ctx context.Context, query []byte) (i *forwardedQu
 func (r *resolver) runQuery(ctx context.Context, i *forwardedQuery, query []byte) {
 	limited, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	reply, err := r.exchange(limited, query)
+	var reply []byte
+	err := panics.Contain(limited, panics.Work{Name: "forward a DNS query"}, func(ctx context.Context) (err error) {
+		reply, err = r.exchange(ctx, query)
+		return err
+	})
 	late := err != nil && errors.Is(limited.Err(), context.DeadlineExceeded)
 
 	r.mu.Lock()

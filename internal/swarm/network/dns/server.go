@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 // Names resolves the names that one container can see. It must be safe for concurrent use, and
@@ -80,7 +81,8 @@ func (s *Server) Serve(ctx context.Context, c Client) error {
 	}
 	p.udp = newResolver("udp", c.Forward, s.patience, &p.goroutines)
 	p.tcp = newResolver("tcp", c.Forward, s.patience, &p.goroutines)
-	p.goroutines.Go(func() { stop(p.serveUDP(running)) })
+	work := panics.Work{Name: "serve DNS", Object: c.Container}
+	p.goroutines.Go(func() { stop(panics.Retry(running, work, p.serveUDP)) })
 	p.goroutines.Go(func() { stop(p.serveTCP(running)) })
 
 	<-running.Done()

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	wire "github.com/miekg/dns"
+
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 const (
@@ -37,7 +39,7 @@ func (p *servedClient) serveTCP(ctx context.Context) error {
 		}
 		p.goroutines.Go(func() {
 			defer func() { <-room }()
-			p.serveConn(ctx, conn)
+			panics.Run(ctx, "answer a DNS query", p.Container, func(ctx context.Context) { p.serveConn(ctx, conn) })
 		})
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	wire "github.com/miekg/dns"
+
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 // maxQuery is larger than any query. Each client has a buffer of this size while it is
@@ -41,7 +43,7 @@ func (p *servedClient) serveUDP(ctx context.Context) error {
 		msg := bytes.Clone(buf[:n])
 		p.goroutines.Go(func() {
 			defer leave()
-			p.send(p.udp.ask(ctx, msg), from)
+			panics.Run(ctx, "answer a DNS query", p.Container, func(ctx context.Context) { p.send(p.udp.ask(ctx, msg), from) })
 		})
 	}
 }

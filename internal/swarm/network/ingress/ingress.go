@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/finding"
@@ -50,7 +51,8 @@ type Config struct {
 	File string
 	// Findings gets the ports that do not work as published; may be nil.
 	Findings *finding.Set
-	// Logger may be nil.
+	// Panics and Logger may be nil.
+	Panics *panics.Catcher
 	Logger *slog.Logger
 	// ConflictsChanged is notified when the result of Conflicts has changed. It may be nil.
 	ConflictsChanged wake.Signal
@@ -194,7 +196,7 @@ func New(cfg Config) *Ingress {
 		flows: flowTable{limit: cmp.Or(cfg.MaxFlows, defaultFlowLimit()), byClient: map[client]*flow{}},
 	}
 	i.connections.limit = int64(cmp.Or(cfg.MaxConnections, defaultConnectionLimit()))
-	i.ctx, i.cancel = context.WithCancel(context.Background())
+	i.ctx, i.cancel = context.WithCancel(cfg.Panics.Attach(context.Background()))
 	return i
 }
 
@@ -203,7 +205,18 @@ func (i *Ingress) Run(ctx context.Context) error {
 	defer i.goroutines.Wait()
 	defer i.close()
 	if i.forwardInKernel != nil {
-		i.goroutines.Go(func() { i.runForward(ctx) })
+		i.goroutines.Go(func() { panics.Loop(ctx, "forward ports in the kernel", i.runForward) })
+	}
+	panics.Loop(ctx, "check published ports", i.checkPorts)
+	return nil
+}
+
+// checkPorts reports the problems of ports, and checks them again while they last.
+func (i *Ingress) checkPorts(ctx context.Context) {
+	recheck := func() {
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		i.recheck()
 	}
 	var again <-chan time.Time
 	for {
@@ -211,11 +224,9 @@ func (i *Ingress) Run(ctx context.Context) error {
 		case <-i.problemsChanged:
 		case <-again:
 			again = nil
-			i.mu.Lock()
-			i.recheck()
-			i.mu.Unlock()
+			recheck()
 		case <-ctx.Done():
-			return nil
+			return
 		}
 		if pending := i.report(); pending && again == nil {
 			again = time.After(i.retry)
@@ -451,27 +462,37 @@ func (i *Ingress) runForward(ctx context.Context) {
 		i.awaitTasks(ctx)
 	}
 	for ctx.Err() == nil {
-		i.mu.Lock()
-		all := make(map[Port]PortTargets, len(i.ports))
-		for at, p := range i.ports {
-			now := p.routing.Load()
-			targets := now.targets
-			targets.Bound = i.forwardedAddresses(at, now.service, targets.Bound)
-			all[at] = targets
-		}
-		applied := i.nextForward
-		i.nextForward = make(chan struct{})
-		i.mu.Unlock()
-		i.forwardInKernel(all)
-		if applied != nil {
-			close(applied)
-		}
+		i.forwardOnce()
 		select {
 		case <-i.targetsChanged:
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+func (i *Ingress) forwardOnce() {
+	all, applied := i.takeTargets()
+	if applied != nil {
+		defer close(applied)
+	}
+	i.forwardInKernel(all)
+}
+
+// takeTargets returns the targets of all ports, and the channel to close when the kernel has them.
+func (i *Ingress) takeTargets() (all map[Port]PortTargets, applied chan struct{}) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	all = make(map[Port]PortTargets, len(i.ports))
+	for at, p := range i.ports {
+		now := p.routing.Load()
+		targets := now.targets
+		targets.Bound = i.forwardedAddresses(at, now.service, targets.Bound)
+		all[at] = targets
+	}
+	applied = i.nextForward
+	i.nextForward = make(chan struct{})
+	return all, applied
 }
 
 // open opens those of the wanted sockets that the port lacks, and returns the first error.

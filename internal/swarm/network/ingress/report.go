@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -48,13 +49,15 @@ func (i *Ingress) Predict(service string, ports map[Port][]netip.Addr) (all []ex
 // report stores and posts the problems of all ports. It returns true if some need to be checked again.
 func (i *Ingress) report() (pending bool) {
 	i.mu.Lock()
+	unlock := sync.OnceFunc(i.mu.Unlock)
+	defer unlock()
 	records, conflicts, found := i.records(), i.currentConflicts(), i.failures()
 	pending = len(i.conflicts) > 0
 	if !slices.Equal(conflicts, i.reported) {
 		i.reported = conflicts
 		i.conflictsChanged.Notify()
 	}
-	i.mu.Unlock()
+	unlock()
 	if err := i.save(records); err != nil {
 		found = append(found, finding.Finding{
 			Check:  finding.Port,

@@ -12,6 +12,7 @@ import (
 	"github.com/pires/go-proxyproto"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 const (
@@ -57,8 +58,9 @@ func (i *Ingress) accept(l *net.TCPListener, p *port) {
 			i.pause(p, err)
 		default:
 			i.goroutines.Go(func() {
-				i.forward(client, p)
-				<-slots
+				defer func() { <-slots }()
+				defer client.Close()
+				panics.Run(i.ctx, "forward a connection", "", func(context.Context) { i.forward(client, p) })
 			})
 		}
 	}

@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"net"
 	"net/netip"
@@ -12,6 +13,8 @@ import (
 
 	"golang.org/x/net/ipv4"
 	"golang.org/x/net/ipv6"
+
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 // maxDatagram is more than the largest UDP datagram.
@@ -64,7 +67,9 @@ func (i *Ingress) openUDP(p *port, at socket) error {
 		buffers: sync.Pool{New: func() any { return new([maxDatagram]byte) }},
 	}
 	p.listeners[at] = d
-	i.goroutines.Go(d.receive)
+	i.goroutines.Go(func() {
+		panics.LoopFor(i.ctx, "forward datagrams", at.address(p.Number), func(context.Context) { d.receive() })
+	})
 	return nil
 }
 
@@ -115,7 +120,9 @@ func (d *udpPort) flow(c client) *flow {
 	}
 	f := &flow{to: targets[0], server: server, last: time.Now()}
 	flows.add(c, f)
-	d.ingress.goroutines.Go(func() { d.forwardResponses(c, f) })
+	d.ingress.goroutines.Go(func() {
+		panics.Run(d.ingress.ctx, "return datagrams", "", func(context.Context) { d.forwardResponses(c, f) })
+	})
 	return f
 }
 

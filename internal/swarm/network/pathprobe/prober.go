@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 // Config configures a Prober. Its functions are called concurrently, and must not block.
@@ -92,7 +94,7 @@ func (p *Prober) Probe(ctx context.Context, targets []Target, thorough bool) []P
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	paths := make([]Path, len(targets))
-	var probing sync.WaitGroup
+	var probing panics.WaitGroup
 	for i, t := range targets {
 		probing.Go(func() { paths[i] = p.probe(ctx, &burst{target: t, thorough: thorough}) })
 	}

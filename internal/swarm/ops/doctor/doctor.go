@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/doctorreport"
@@ -244,7 +245,7 @@ func (d *Doctor) survey(ctx context.Context, thorough bool) pathprobe.Survey {
 		}
 	}
 	control := make([]pathprobe.Path, len(managers))
-	var probing sync.WaitGroup
+	var probing panics.WaitGroup
 	for i, p := range managers {
 		probing.Go(func() {
 			control[i] = pathprobe.ProbeManager(ctx, d.cfg.Dial, p.GetNodeId(), p.GetAddr())

@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/docker/go-units"
 
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
@@ -68,7 +68,7 @@ func findLeftovers(v *store.View) []*leftovers {
 func measureLeftovers(ctx context.Context, engines localvolume.Engines, all []*leftovers) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	var measuring sync.WaitGroup
+	var measuring panics.WaitGroup
 	for _, l := range all {
 		measuring.Go(func() {
 			var size int64

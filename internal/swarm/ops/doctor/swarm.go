@@ -14,9 +14,8 @@ import (
 	"strconv"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/access/users"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -45,7 +44,7 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 	self, swarm := d.cfg.Node.Local().NodeID, &SwarmFacts{LastBackup: d.cfg.Node.LastBackup()}
 	nodes := slices.Collect(s.View().Nodes.All())
 	members := make([]Member, len(nodes))
-	var asking errgroup.Group
+	var asking panics.Group
 	asking.SetLimit(maxParallel)
 	for i, n := range nodes {
 		m := &members[i]

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/doctorreport"
 	"github.com/skep/skep/internal/swarm/model/finding"
@@ -69,7 +70,9 @@ func (n *Notifier) Run(ctx context.Context, watch func(context.Context, func(doc
 	n.running = map[slot]*delivery{}
 	n.ended = make(chan *delivery)
 	reports := make(chan doctorreport.Report, 1) // a new report replaces one that still waits
-	n.workers.Go(func() { n.loop(ctx, reports) })
+	n.workers.Go(func() {
+		panics.Loop(ctx, "plan notifications", func(context.Context) { n.loop(ctx, reports) })
+	})
 	watch(ctx, func(report doctorreport.Report) {
 		select {
 		case <-reports:
@@ -156,7 +159,10 @@ func (n *Notifier) start(ctx context.Context, key slot, attempt receiver.Attempt
 	n.running[key] = d
 	n.workers.Go(func() {
 		defer cancel()
-		d.refused, d.err = n.Send(ctx, attempt.Receiver, attempt.Message)
+		d.err = panics.Contain(ctx, panics.Work{Name: "send a notification"}, func(ctx context.Context) (err error) {
+			d.refused, err = n.Send(ctx, attempt.Receiver, attempt.Message)
+			return err
+		})
 		select {
 		case n.ended <- d:
 		case <-ctx.Done():

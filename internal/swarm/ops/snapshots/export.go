@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/skep/skep/internal/docker/dockerapi"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/access/scope"
@@ -121,7 +122,7 @@ func (j *job) openPart(ctx context.Context, file string) io.ReadCloser {
 	ctx, cancel := context.WithCancel(ctx)
 	in, out := io.Pipe()
 	r := &partReader{PipeReader: in, cancel: cancel}
-	r.running.Go(func() { out.CloseWithError(j.catalog.ReadPart(ctx, file, out)) })
+	r.running.Go(func() { out.CloseWithError(j.readPart(ctx, file, out)) })
 	return r
 }
 
@@ -130,4 +131,11 @@ func (r *partReader) Close() error {
 	defer r.running.Wait()
 	r.cancel()
 	return r.PipeReader.Close()
+}
+
+// readPart writes a file of the repository to out. A panic is its error, so that the reader of out does not wait forever.
+func (j *job) readPart(ctx context.Context, file string, out io.Writer) error {
+	return panics.Contain(ctx, panics.Work{Name: "read a snapshot"}, func(ctx context.Context) error {
+		return j.catalog.ReadPart(ctx, file, out)
+	})
 }

@@ -321,7 +321,7 @@ func (r *restoration) stage(ctx context.Context, l *contents.Load) error {
 	}}
 	var reader errgroup.Group
 	reader.Go(func() error {
-		err := r.catalog.ReadPart(reading, l.File, r.meter(out, l.Size, "Staging the data of %s on %s", l.SavedStack, l.Node))
+		err := r.readPart(reading, l.File, r.meter(out, l.Size, "Staging the data of %s on %s", l.SavedStack, l.Node))
 		defer out.CloseWithError(err)
 		if reading.Err() != nil { // the node has answered first, so its error is the cause
 			return nil

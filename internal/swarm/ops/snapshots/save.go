@@ -14,8 +14,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
-	"golang.org/x/sync/errgroup"
 
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -98,7 +98,7 @@ func (j *job) markWhenLong(ctx context.Context, stack string) (stop func()) {
 
 // complete asks the nodes the questions of a survey. The answers of a node that is down or fails stay unknown.
 func (j *job) complete(ctx context.Context, view *store.View, survey contents.Survey) {
-	var asking errgroup.Group
+	var asking panics.Group
 	asking.SetLimit(maxQuestions)
 	for path, answers := range survey {
 		for _, a := range answers {

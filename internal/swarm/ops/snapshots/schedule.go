@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 )
@@ -48,7 +49,7 @@ func (c *Controller) lead(ctx, term context.Context) {
 	stopWatching := context.AfterFunc(term, cancel)
 	defer stopWatching()
 
-	s.jobs.Go(func() { c.removeEndedTests(ctx) })
+	s.jobs.Go(func() { panics.Loop(ctx, "remove ended tests", c.removeEndedTests) })
 	// In the first interval, the former leader's restic removes its lock.
 	for backoff.Sleep(ctx, scheduleInterval) == nil {
 		if !s.isPaused() {
@@ -103,7 +104,9 @@ func (s *schedule) start(ctx context.Context, steps []step) {
 	}
 	s.jobs.Go(func() {
 		j := &job{Controller: s.Controller, isScheduled: true, emit: s.log}
-		s.noteResult(ctx, j.write(ctx, steps))
+		err := errNotRecorded // after a panic outside of the steps
+		panics.Run(ctx, "start work on snapshots", "", func(ctx context.Context) { err = j.write(ctx, steps) })
+		s.noteResult(ctx, err)
 	})
 }
 

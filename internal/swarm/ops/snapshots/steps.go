@@ -8,12 +8,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/restic"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -86,13 +86,13 @@ func (j *job) create(ctx context.Context, r snapshot.CreateRequest) error {
 // write does some steps side by side, whether or not the others fail, and records their results. The steps of a scheduled job
 // have their turns already.
 func (j *job) write(ctx context.Context, steps []step) error {
-	openErr := j.openToWrite(ctx)
+	openErr := panics.Contain(ctx, panics.Work{Name: "open the repository of snapshots"}, j.openToWrite)
 	if openErr != nil && !j.isScheduled {
 		return openErr
 	}
 	failures := make([]error, len(steps))
 	jobs := make([]job, len(steps))
-	var running sync.WaitGroup
+	var running panics.WaitGroup
 	for i, s := range steps {
 		jobs[i] = *j
 		jobs[i].result = snapshot.Event{}
@@ -180,13 +180,14 @@ func (j *job) do(ctx context.Context, s step, result *snapshot.Status) error {
 		})
 	})
 	defer stop()
-	return s.do(ctx, j, result)
+	work := panics.Work{Name: "work on snapshots", Object: string(s.turn)}
+	return panics.Contain(ctx, work, func(ctx context.Context) error { return s.do(ctx, j, result) })
 }
 
 // repeat calls do after each interval. stop returns when that has ended.
 func repeat(ctx context.Context, interval time.Duration, do func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
+	var running panics.WaitGroup
 	running.Go(func() {
 		for backoff.Sleep(ctx, interval) == nil {
 			do(ctx)

@@ -17,6 +17,7 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
@@ -140,7 +141,7 @@ func (c *Controller) removeEndedTests(ctx context.Context) {
 			test := snapshot.TestOf(stored)
 			isOver := test.HasEnded || time.Since(s.since) > snapshot.HeartbeatTimeout
 			if isOver && !time.Now().Before(s.nextAttempt) {
-				c.tryRemoval(ctx, test)
+				panics.Run(ctx, "remove a test", stored.GetId(), func(ctx context.Context) { c.tryRemoval(ctx, test) })
 				s.nextAttempt = time.Now().Add(min(time.Since(s.since)/4, time.Minute)) // a node may be down for days
 			}
 		}

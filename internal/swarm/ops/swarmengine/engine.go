@@ -19,6 +19,7 @@ import (
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/lib/audit"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/multiengine"
 	"github.com/skep/skep/internal/multiengine/placement"
 	"github.com/skep/skep/internal/swarm/manager/autoscaler"
@@ -112,19 +113,25 @@ func (e *Engine) Run(ctx context.Context) {
 	defer wg.Wait()
 	lists := make(chan []string)
 	wg.Go(func() { e.cluster.Run(ctx, lists) })
-	wg.Go(func() { e.reservations.run(ctx, e.cluster, &e.engines) })
-	wg.Go(func() { e.volumes.run(ctx) })
+	wg.Go(func() {
+		panics.Loop(ctx, "track reservations", func(ctx context.Context) { e.reservations.run(ctx, e.cluster, &e.engines) })
+	})
+	wg.Go(func() { panics.Loop(ctx, "list the volumes of engines", e.volumes.run) })
 	for ctx.Err() == nil {
 		changed := e.node.Changed()
 		managing, over := context.WithCancel(ctx)
 		var settling sync.WaitGroup
 		first := true
 		e.node.Machines(ctx, func(all []node.Machine) {
-			e.updateNodes(ctx, all, lists)
+			panics.Loop(ctx, "follow the nodes", func(ctx context.Context) { e.updateNodes(ctx, all, lists) })
 			if first {
 				first = false
 				settling.Go(func() { e.waitUntilReady(managing) })
-				settling.Go(func() { e.state.FollowRecords(managing, e.cluster.Rescheduler.Trigger) })
+				settling.Go(func() {
+					panics.Loop(managing, "follow the records of containers", func(ctx context.Context) {
+						e.state.FollowRecords(ctx, e.cluster.Rescheduler.Trigger)
+					})
+				})
 			}
 		})
 		over()

@@ -12,9 +12,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
-	"golang.org/x/sync/errgroup"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -77,7 +77,7 @@ func (e *Executor) taskContainers(ctx context.Context) (all []container.Summary,
 
 // removeAll removes the containers of all tasks except those in but. It continues after errors.
 func (e *Executor) removeAll(ctx context.Context, all []container.Summary, but map[string]bool) error {
-	var removals errgroup.Group
+	var removals panics.Group
 	removals.SetLimit(4) // more would not make the engine faster
 	var mu sync.Mutex    // guards errs
 	var errs []error

@@ -17,6 +17,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/registryauth"
 	"github.com/skep/skep/internal/lib/coalesce"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/agent/executor"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/preflight"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/processes"
@@ -176,14 +177,16 @@ func (e *Executor) Ping(ctx context.Context) error {
 // other methods only work while it is running.
 func (e *Executor) Run(ctx context.Context) error {
 	var parts sync.WaitGroup
-	parts.Go(func() { e.watchEvents(ctx) })
+	parts.Go(func() { panics.Loop(ctx, "watch the engine's events", e.watchEvents) })
 	parts.Go(func() { e.pulls.run(ctx) })
 	if e.recovery != nil {
-		parts.Go(func() { e.recovery.run(ctx) })
+		parts.Go(func() { panics.Loop(ctx, "recover containers", e.recovery.run) })
 	}
 	for _, socket := range []string{e.localSocket, e.clusterSocket, e.readSocket} {
 		if socket != "" {
-			parts.Go(func() { e.renewSockets(ctx, socket) })
+			parts.Go(func() {
+				panics.Loop(ctx, "renew the sockets of tasks", func(ctx context.Context) { e.renewSockets(ctx, socket) })
+			})
 		}
 	}
 	parts.Go(func() { _ = e.ingress.Run(ctx) }) // always returns nil

@@ -9,9 +9,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
-	"golang.org/x/sync/errgroup"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/multiengine/state"
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/containerspec"
 	"github.com/skep/skep/internal/swarm/model/finding"
@@ -96,7 +96,7 @@ func (r *recovery) clear(ctx context.Context, nodeID string) error {
 	if err != nil {
 		return err
 	}
-	var removals errgroup.Group
+	var removals panics.Group
 	removals.SetLimit(maxLeftoverStops)
 	found := false
 	for _, c := range existing {

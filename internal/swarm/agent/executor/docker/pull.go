@@ -14,6 +14,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/registryauth"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/model/extension"
 )
@@ -94,6 +95,19 @@ func (p *pulls) run(ctx context.Context) {
 
 func (p *pulls) fetch(ctx context.Context, pull *pull) {
 	defer close(pull.done)
+	work := panics.Work{Name: "pull an image", Object: pull.image}
+	err := panics.Contain(ctx, work, func(ctx context.Context) error {
+		p.download(ctx, pull)
+		return nil
+	})
+	if err != nil {
+		pull.err = err
+	}
+	pull.ended = time.Now()
+}
+
+// download asks the engine for the image, and stores the result in pull.
+func (p *pulls) download(ctx context.Context, pull *pull) {
 	if p.pulling != nil {
 		done := p.pulling(ctx, pull.image, pull.auth)
 		defer func() { done(pull.err) }()
@@ -128,7 +142,6 @@ func (p *pulls) fetch(ctx context.Context, pull *pull) {
 	} else if pull.err != nil {
 		p.log.Warn("pulling an image failed", "image", pull.image, "err", pull.err)
 	}
-	pull.ended = time.Now()
 }
 
 // awaitPull returns when a pull has ended. It calls progressed at each progress message.

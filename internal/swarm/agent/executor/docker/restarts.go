@@ -12,11 +12,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/status"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -47,7 +47,7 @@ func (r *recovery) restartFailed(ctx context.Context) (found []finding.Finding, 
 		}
 		r.rescan = false
 	}
-	var attempts errgroup.Group
+	var attempts panics.Group
 	attempts.SetLimit(maxRestarts)
 	for id, c := range r.restarts {
 		if time.Now().Before(c.due) {

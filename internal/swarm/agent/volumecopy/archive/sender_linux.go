@@ -7,10 +7,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 // ErrChanged means that a tree has changed while it was read.
@@ -143,11 +144,11 @@ func (s *Sender) SendLast(ctx context.Context, w io.Writer, confirm func() error
 // Pipe extracts the stream that send writes. dir and reserve are as for [Extract].
 func Pipe(ctx context.Context, dir string, reserve int64, send func(io.Writer) error) error {
 	r, w := io.Pipe()
-	var sending sync.WaitGroup
+	var sending panics.WaitGroup
 	var sendErr error
 	sending.Go(func() {
+		defer w.Close()
 		sendErr = send(w)
-		_ = w.Close() // never fails
 	})
 	err := Extract(ctx, r, dir, reserve)
 	_ = r.Close() // never fails

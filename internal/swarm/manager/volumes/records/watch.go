@@ -6,12 +6,17 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
 // Watch notifies changed at first, and then of each commit of some kinds for which MayAffect is true, until ctx is done.
 func Watch(ctx context.Context, s *store.Store, changed wake.Signal, kinds ...store.Kind) {
+	panics.Loop(ctx, "watch the records of volumes", func(ctx context.Context) { watch(ctx, s, changed, kinds) })
+}
+
+func watch(ctx context.Context, s *store.Store, changed wake.Signal, kinds []store.Kind) {
 	for err := store.ErrLagged; errors.Is(err, store.ErrLagged); {
 		_, watch := s.Watch(kinds...)
 		changed.Notify()

@@ -3,9 +3,9 @@ package volumeapi
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -39,7 +39,7 @@ func (s *Server) measure(ctx context.Context, list []*volumestatus.Volume, known
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	var measuring sync.WaitGroup
+	var measuring panics.WaitGroup
 	defer measuring.Wait()
 	slots := make(chan struct{}, maxMeasuredNodes)
 	for nodeID, targets := range byNode {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 )
 
 const (
@@ -136,7 +137,9 @@ func (d *Listener) Run(ctx context.Context) {
 			}
 			line, cancel := context.WithCancel(ctx)
 			kept[m] = cancel
-			lines.Go(func() { d.maintainControl(line, m) })
+			lines.Go(func() {
+				panics.Loop(line, "keep the tunnel to a manager", func(ctx context.Context) { d.maintainControl(ctx, m) })
+			})
 		}
 		for m, cancel := range kept {
 			if !wanted[m] {

@@ -218,7 +218,12 @@ func CheckDue(v *store.View, volume string, cause localvolume.FailoverCause) (*l
 	if l == nil || followsWait && l.State != localvolume.Expired {
 		return nil, records.Conflict("the lease has changed")
 	}
-	_, ended := PlanLeases(v) // the leader may not have seen yet that a user has turned the failover off
+	// The leader may not have seen yet that a user has turned the failover off.
+	_, ended := PlanLeasesWith(v, func(s *localvolume.Standby, plan func()) {
+		if s.ID == l.Standby {
+			plan()
+		}
+	})
 	if slices.ContainsFunc(ended, func(other *localvolume.Lease) bool { return other.ID == l.ID }) {
 		return nil, records.Conflict("the lease is about to end")
 	}

@@ -20,23 +20,34 @@ import (
 // WantedLeases returns the leases that should exist, without IDs and states. obstacles says by volume why data that
 // asks for an automatic failover can have no lease.
 func WantedLeases(v *store.View) (wanted []*localvolume.Lease, obstacles map[string]error) {
+	return wantedLeases(v, planAlways)
+}
+
+// Planner decides whether to call plan, which works out the lease of a standby. If it does not, that lease stays as it is.
+type Planner func(s *localvolume.Standby, plan func())
+
+func planAlways(_ *localvolume.Standby, plan func()) { plan() }
+
+func wantedLeases(v *store.View, planner Planner) (wanted []*localvolume.Lease, obstacles map[string]error) {
 	if !slices.ContainsFunc(slices.Collect(v.Services.Unordered()), datagroup.FailsOver) {
 		return nil, nil
 	}
 	users := records.Users(v)
 	obstacles = map[string]error{}
 	for _, s := range records.Standbys(v) {
-		l, writers := leaseFor(v, users, s)
-		if !slices.ContainsFunc(writers, datagroup.FailsOver) {
-			continue
-		}
-		isWanted, obstacle := decideLease(v, l, writers)
-		if isWanted {
-			wanted = append(wanted, l)
-		}
-		for _, name := range l.Volumes {
-			obstacles[name] = obstacle
-		}
+		planner(s, func() {
+			l, writers := leaseFor(v, users, s)
+			if !slices.ContainsFunc(writers, datagroup.FailsOver) {
+				return
+			}
+			isWanted, obstacle := decideLease(v, l, writers)
+			if isWanted {
+				wanted = append(wanted, l)
+			}
+			for _, name := range l.Volumes {
+				obstacles[name] = obstacle
+			}
+		})
 	}
 	return wanted, obstacles
 }
@@ -147,8 +158,20 @@ func TasksUnder(v *store.View, l *localvolume.Lease) (all []*swarmv1.Task) {
 // PlanLeases returns the leases that begin, are revoked, are held again or get another length, and those that end. New ones have
 // no ID. A revoked lease keeps its length.
 func PlanLeases(v *store.View) (changed, ended []*localvolume.Lease) {
-	wanted, _ := WantedLeases(v)
-	ended = records.Leases(v)
+	return PlanLeasesWith(v, planAlways)
+}
+
+// PlanLeasesWith is PlanLeases for the standbys that planner chooses.
+func PlanLeasesWith(v *store.View, planner Planner) (changed, ended []*localvolume.Lease) {
+	isLeftOut := map[string]bool{} // by the ID of a standby
+	wanted, _ := wantedLeases(v, func(s *localvolume.Standby, plan func()) {
+		isLeftOut[s.ID] = true
+		planner(s, func() {
+			plan()
+			delete(isLeftOut, s.ID)
+		})
+	})
+	ended = slices.DeleteFunc(records.Leases(v), func(l *localvolume.Lease) bool { return isLeftOut[l.Standby] })
 	for _, next := range wanted {
 		i := slices.IndexFunc(ended, next.HasSameTerms)
 		if i < 0 {

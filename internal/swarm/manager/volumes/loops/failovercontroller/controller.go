@@ -11,11 +11,13 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/lastseen"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -82,7 +84,7 @@ func (c Controller) Run(ctx context.Context) error {
 	c.began = time.Now()
 	c.stored = wake.New()
 	c.Asked.ForgetBefore(c.began)
-	goroutines.Go(func() { c.followCopies(ctx) })
+	goroutines.Go(func() { panics.Loop(ctx, "follow the copies of failovers", c.followCopies) })
 	running := map[stage]context.CancelFunc{}
 	absences := absences{}
 	var planned *store.View
@@ -91,8 +93,13 @@ func (c Controller) Run(ctx context.Context) error {
 			continue
 		}
 		planned = c.Store.View()
-		if changed, ended := failover.PlanLeases(planned); len(changed)+len(ended) > 0 {
-			if err := c.Store.Update(ctx, applyPlan); err != nil {
+		planner := func(s *localvolume.Standby, plan func()) {
+			if tryPlan(ctx, s, plan) != nil {
+				planned = nil // so that the next look tries again
+			}
+		}
+		if changed, ended := failover.PlanLeasesWith(planned, planner); len(changed)+len(ended) > 0 {
+			if err := c.Store.Update(ctx, func(tx *store.Tx) error { return applyPlan(tx, planner) }); err != nil {
 				return err
 			}
 		}
@@ -109,9 +116,12 @@ func (c Controller) Run(ctx context.Context) error {
 			if at := stageOf(view, l); running[at] == nil {
 				working, stop := context.WithCancel(ctx)
 				running[at] = stop
-				goroutines.Go(func() { c.advance(working, at, l) })
+				start := func(do func(context.Context)) {
+					goroutines.Go(func() { panics.LoopFor(working, "advance a lease", strings.Join(l.Volumes, ", "), do) })
+				}
+				start(func(ctx context.Context) { c.advance(ctx, at, l) })
 				if left, isUnsteady := absences.patienceWith(l, time.Now()); isUnsteady {
-					goroutines.Go(func() { c.leaveUnsteadyHome(working, l, left) })
+					start(func(ctx context.Context) { c.leaveUnsteadyHome(ctx, l, left) })
 				}
 			}
 		}
@@ -129,8 +139,16 @@ func (c Controller) pause(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func applyPlan(tx *store.Tx) error {
-	changed, ended := failover.PlanLeases(tx.View)
+// tryPlan calls plan, and returns an error if that has panicked for a standby, now or recently.
+func tryPlan(ctx context.Context, s *localvolume.Standby, plan func()) error {
+	return panics.Try(ctx, panics.Work{Name: "plan a lease", Object: strings.Join(s.Volumes(), ", ")}, func(context.Context) error {
+		plan()
+		return nil
+	})
+}
+
+func applyPlan(tx *store.Tx, planner failover.Planner) error {
+	changed, ended := failover.PlanLeasesWith(tx.View, planner)
 	for _, l := range ended {
 		if err := records.DeleteJSON(tx, localvolume.LeaseKind, l.ID); err != nil {
 			return err

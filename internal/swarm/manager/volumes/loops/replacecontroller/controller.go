@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lib/audit"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
@@ -107,26 +108,36 @@ func (c *Controller) supervise(ctx context.Context, goroutines *sync.WaitGroup, 
 	}
 	for _, op := range all {
 		o := c.newOperation(op)
-		obstacle := replacement.Obstacle(view, op)
-		if c.Engines == nil {
-			obstacle = errors.New("this manager has no access to the engines of nodes")
+		work := o.work()
+		var hasEnded bool
+		err := panics.Contain(ctx, work, func(ctx context.Context) (err error) {
+			hasEnded, err = o.failIfBlocked(ctx, view, running[op.ID] != nil)
+			return err
+		})
+		if err != nil && !panics.Is(err) { // after a panic, the operation's own goroutine meets the obstacle
+			return err
 		}
-		if obstacle != nil && (op.MayUndo() || running[op.ID] == nil) {
-			hasEnded, err := o.fail(ctx, obstacle)
-			if err != nil {
-				return err
-			}
-			if hasEnded || c.Engines == nil {
-				continue
-			}
-		}
-		if running[op.ID] == nil {
+		if !hasEnded && c.Engines != nil && running[op.ID] == nil {
 			working, cancel := context.WithCancel(ctx)
 			running[op.ID] = cancel
-			goroutines.Go(func() { o.run(working, ctx) })
+			goroutines.Go(func() {
+				panics.LoopFor(working, "finish an operation", work.Object, func(working context.Context) { o.run(working, ctx) })
+			})
 		}
 	}
 	return nil
+}
+
+// failIfBlocked fails the operation if the store shows an obstacle, and reports whether that has ended it.
+func (o *operation) failIfBlocked(ctx context.Context, view *store.View, isRunning bool) (hasEnded bool, _ error) {
+	obstacle := replacement.Obstacle(view, o.Operation)
+	if o.Engines == nil {
+		obstacle = errors.New("this manager has no access to the engines of nodes")
+	}
+	if obstacle == nil || isRunning && !o.MayUndo() {
+		return false, nil
+	}
+	return o.fail(ctx, obstacle)
 }
 
 // removeResults removes the handovers that have ended long enough ago, and reports whether others are left. A time in the

@@ -15,6 +15,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/audit"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
 	"github.com/skep/skep/internal/swarm/manager/volumes/loops/precheck"
@@ -94,7 +95,7 @@ func (o *operation) run(ctx, leading context.Context) {
 	o.log.Info("volume "+o.Kind.String()+" has begun", o.attributes()...)
 	from := o.newSource()
 	for pause := (backoff.Backoff{Min: pollInterval, Max: retryInterval}); ctx.Err() == nil; _ = pause.Wait(ctx) {
-		failure := o.carryOut(ctx, from)
+		failure := panics.Try(ctx, o.work(), func(ctx context.Context) error { return o.carryOut(ctx, from) })
 		if failure == nil || o.storeFailure(ctx, failure) {
 			break
 		}
@@ -105,6 +106,15 @@ func (o *operation) run(ctx, leading context.Context) {
 	if ctx.Err() == nil && records.OperationOf(o.Store.View(), o.ID) == nil {
 		from.discard(ctx)
 	}
+}
+
+// work names the operation in the report of a panic.
+func (o *operation) work() panics.Work {
+	names := o.Names()
+	if o.Handover != nil && len(o.Handover.Stacks) > 0 {
+		names = o.Handover.Stacks
+	}
+	return panics.Work{Name: "carry out an operation", Object: o.Kind.String() + " of " + strings.Join(names, ", ")}
 }
 
 // storeFailure calls fail until that is stored or ctx is done. It reports whether the operation has ended.

@@ -5,12 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
@@ -87,7 +87,7 @@ func (p *passSource) storeProgress(tx *store.Tx, phase localvolume.MovePhase) er
 
 // reportProgress stores the progress until stop is called. The phase must not change meanwhile.
 func (p *passSource) reportProgress(ctx context.Context) (stop func()) {
-	var reporting sync.WaitGroup
+	var reporting panics.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
 	reporting.Go(func() {
 		for backoff.Sleep(ctx, progressInterval) == nil {

@@ -10,12 +10,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/lastseen"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/randomid"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
@@ -95,7 +97,7 @@ func (c Controller) Run(ctx context.Context) error {
 		if err := lags.count(ctx, c.Store); err != nil {
 			return err
 		}
-		steps := latest.stepsFor(c.Store.View(), c.Scheduler)
+		steps := latest.stepsFor(ctx, c.Store.View(), c.Scheduler)
 		for key, j := range jobs {
 			if j.indexIn(steps) >= 0 {
 				continue
@@ -145,7 +147,8 @@ func (c Controller) start(ctx context.Context, goroutines *sync.WaitGroup, s ste
 			carryOut = c.tidy
 		default:
 		}
-		err := carryOut(ctx, s)
+		work := panics.Work{Name: "work on a standby", Object: strings.Join(s.standby.Volumes(), ", ")}
+		err := panics.Try(ctx, work, func(ctx context.Context) error { return carryOut(ctx, s) })
 		if err == nil || ctx.Err() != nil {
 			return
 		}
@@ -248,7 +251,7 @@ func reasonOf(failure error) string {
 // record changes the stored standby of a step, if that step is still planned.
 func (c Controller) record(ctx context.Context, s step, change func(*localvolume.Standby)) error {
 	return c.Store.Update(ctx, func(tx *store.Tx) error {
-		steps := plan(tx.View, c.Scheduler, time.Now())
+		steps := plan(ctx, tx.View, c.Scheduler, time.Now())
 		i := s.indexIn(steps)
 		if ctx.Err() != nil || i < 0 {
 			return nil

@@ -1,10 +1,12 @@
 package standbycontroller
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
@@ -43,44 +45,27 @@ type cachedPlan struct {
 	steps []step
 }
 
-func (p *cachedPlan) stepsFor(v *store.View, nodes Scheduler) []step {
+func (p *cachedPlan) stepsFor(ctx context.Context, v *store.View, nodes Scheduler) []step {
 	if v != p.view || time.Since(p.made) >= planLifetime {
 		p.view = v
 		p.made = time.Now()
-		p.steps = plan(v, nodes, p.made)
+		p.steps = plan(ctx, v, nodes, p.made)
 	}
 	return p.steps
 }
 
 // plan returns at most one step for the data of each standby, one for its images, one for its time, and one for left
-// copies. It is PURE.
-func plan(v *store.View, nodes Scheduler, now time.Time) (steps []step) {
+// copies. It uses ctx only to contain panics.
+func plan(ctx context.Context, v *store.View, nodes Scheduler, now time.Time) (steps []step) {
 	wanted := map[string]bool{}
 	isChoosing := map[string]bool{} // by the ID of a home
 	for _, p := range datagroup.Protections(v) {
-		options, _ := p.Options(v, now)
-		// The standbys of one home get their nodes one after the other, so that each choice knows the earlier ones.
-		var next *localvolume.Standby
-		if len(options) < 2 || !isChoosing[p.Home().ID] {
-			next = nodes.ChooseStandby(v, p, options, now)
-		}
-		isComplete := next != nil && !next.Time.IsZero() && next == p.Standbys[0] && next.Error == ""
-		isComplete = isComplete && maps.Equal(next.Tokens, p.Tokens())
+		err := panics.Try(ctx, panics.Work{Name: "plan a standby", Object: p.Records[0].Name}, func(context.Context) error {
+			steps = append(steps, planProtection(v, p, nodes, now, wanted, isChoosing)...)
+			return nil
+		})
 		for _, s := range p.Standbys {
-			wanted[s.ID] = wanted[s.ID] || s == next || !isComplete
-		}
-		for _, s := range []*localvolume.Standby{next, p.Interim(next)} {
-			switch {
-			case s == nil, s.ID == "" && isChoosing[p.Home().ID]:
-			case s.ID == "":
-				isChoosing[p.Home().ID] = true
-				steps = append(steps, step{action: create, standby: s, protection: p})
-			case len(records.Abandoned(v, s)) == 0: // those are set aside first
-				steps = append(steps, step{action: renew, standby: s, protection: p}, step{action: provide, standby: s, protection: p})
-			}
-		}
-		if isComplete && next.Replaced.IsZero() && len(p.LeftCopies()) > 0 {
-			steps = append(steps, step{action: tidy, standby: next, protection: p})
+			wanted[s.ID] = wanted[s.ID] || err != nil // a bug must not remove a copy
 		}
 	}
 	for _, s := range records.Standbys(v) {
@@ -98,6 +83,35 @@ func plan(v *store.View, nodes Scheduler, now time.Time) (steps []step) {
 		default:
 			steps = append(steps, step{action: remove, standby: s})
 		}
+	}
+	return steps
+}
+
+// planProtection returns the steps that keep a protection's data copied. It adds to wanted and isChoosing.
+func planProtection(v *store.View, p *datagroup.Protection, nodes Scheduler, now time.Time, wanted, isChoosing map[string]bool) (steps []step) {
+	options, _ := p.Options(v, now)
+	// The standbys of one home get their nodes one after the other, so that each choice knows the earlier ones.
+	var next *localvolume.Standby
+	if len(options) < 2 || !isChoosing[p.Home().ID] {
+		next = nodes.ChooseStandby(v, p, options, now)
+	}
+	isComplete := next != nil && !next.Time.IsZero() && next == p.Standbys[0] && next.Error == ""
+	isComplete = isComplete && maps.Equal(next.Tokens, p.Tokens())
+	for _, s := range p.Standbys {
+		wanted[s.ID] = wanted[s.ID] || s == next || !isComplete
+	}
+	for _, s := range []*localvolume.Standby{next, p.Interim(next)} {
+		switch {
+		case s == nil, s.ID == "" && isChoosing[p.Home().ID]:
+		case s.ID == "":
+			isChoosing[p.Home().ID] = true
+			steps = append(steps, step{action: create, standby: s, protection: p})
+		case len(records.Abandoned(v, s)) == 0: // those are set aside first
+			steps = append(steps, step{action: renew, standby: s, protection: p}, step{action: provide, standby: s, protection: p})
+		}
+	}
+	if isComplete && next.Replaced.IsZero() && len(p.LeftCopies()) > 0 {
+		steps = append(steps, step{action: tidy, standby: next, protection: p})
 	}
 	return steps
 }

@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/volumes/loops/precheck"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -144,7 +143,7 @@ func (v *volume) search(ctx context.Context, n *swarmv1.Node, f *finding) {
 // askAll asks all nodes.
 func (v *volume) askAll(ctx context.Context, r *localvolume.Record) []*finding {
 	var all []*finding
-	var asking errgroup.Group
+	var asking panics.Group
 	asking.SetLimit(maxQuestions)
 	for n := range v.view.Nodes.All() {
 		id, f := n.GetId(), &finding{node: localvolume.NodeOf(n)}

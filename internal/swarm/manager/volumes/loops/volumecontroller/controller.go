@@ -16,6 +16,7 @@ import (
 
 	"github.com/skep/skep/internal/lib/audit"
 	"github.com/skep/skep/internal/lib/backoff"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
@@ -78,7 +79,7 @@ func (c *Controller) Run(ctx context.Context) error {
 			inventories = c.cfg.Engines.Inventories()
 		}
 		began, view := time.Now(), c.cfg.Store.View()
-		due := c.findDue(view, inventories, checks)
+		due := c.findDue(ctx, view, inventories, checks)
 		rest := time.Since(began)
 		err := c.reconcileAll(ctx, view, due, checks)
 		if ctx.Err() != nil {
@@ -113,7 +114,9 @@ type change struct {
 }
 
 // findDue returns the volumes that must be reconciled. It leaves out those that take part in an operation.
-func (c *Controller) findDue(view *store.View, inventories map[string]localvolume.Inventory, checks map[string]check) (due []*volume) {
+func (c *Controller) findDue(
+	ctx context.Context, view *store.View, inventories map[string]localvolume.Inventory, checks map[string]check,
+) (due []*volume) {
 	users := records.Users(view)
 	volumes := map[string]*localvolume.Record{}
 	for name, list := range users {
@@ -136,7 +139,14 @@ func (c *Controller) findDue(view *store.View, inventories map[string]localvolum
 			name: name, users: users[name], view: view, settings: c.cfg.Settings, now: time.Now(),
 			engines: c.cfg.Engines, inventories: inventories, timedOut: failed, failovers: failovers,
 		}
-		v.inputs = v.describeInputs(volumes[name])
+		err := panics.Try(ctx, workOn(name), func(context.Context) error {
+			v.inputs = v.describeInputs(volumes[name])
+			return nil
+		})
+		if err != nil {
+			checks[name] = check{expires: v.now}
+			continue
+		}
 		v.isRepeat = last[name].inputs == v.inputs
 		if expires := last[name].expires; v.isRepeat && (expires.IsZero() || v.now.Before(expires)) {
 			checks[name] = last[name]
@@ -147,6 +157,8 @@ func (c *Controller) findDue(view *store.View, inventories map[string]localvolum
 	return due
 }
 
+func workOn(volume string) panics.Work { return panics.Work{Name: "track a volume", Object: volume} }
+
 // reconcileAll stores the next versions of some records, and adds the volumes to checks.
 func (c *Controller) reconcileAll(ctx context.Context, view *store.View, due []*volume, checks map[string]check) error {
 	results := make([]*localvolume.Record, len(due))
@@ -154,7 +166,14 @@ func (c *Controller) reconcileAll(ctx context.Context, view *store.View, due []*
 	asking.SetLimit(maxConcurrentChecks)
 	for i, v := range due {
 		asking.Go(func() error {
-			results[i] = v.reconcile(ctx, records.Get(view, v.name))
+			results[i] = records.Get(view, v.name)
+			err := panics.Try(ctx, workOn(v.name), func(ctx context.Context) error {
+				results[i] = v.reconcile(ctx, records.Get(view, v.name))
+				return nil
+			})
+			if err != nil {
+				v.incomplete.Store(true)
+			}
 			return nil
 		})
 	}

@@ -16,6 +16,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/lastseen"
+	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/imagekeeper"
 	"github.com/skep/skep/internal/swarm/manager/orchestrator"
@@ -51,6 +52,8 @@ type swarm struct {
 	stuck bool
 	// readiness is what tasks report when they have started.
 	readiness extension.Readiness
+	// catcher, if set, contains the panics of the next leader.
+	catcher *panics.Catcher
 }
 
 const moveLimit = 100
@@ -78,7 +81,7 @@ func inSwarm(t *testing.T, test func(s *swarm)) {
 
 // lead starts the components as a new leader does.
 func (s *swarm) lead() {
-	ctx, cancel := context.WithCancel(s.Context())
+	ctx, cancel := context.WithCancel(s.catcher.Attach(s.Context()))
 	var running sync.WaitGroup
 	taskScheduler := scheduler.New(scheduler.Config{Store: s.store, Volumes: s.settings})
 	for _, run := range []func(context.Context) error{
