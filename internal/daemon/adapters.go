@@ -70,9 +70,12 @@ const taskRecoveryTime = 3 * time.Second
 // kernelPorts adapts network.DataPlane to ingress.Config.
 type kernelPorts struct {
 	plane *network.DataPlane // nil without overlay networks
+	// awaitEngine blocks while the node's tasks cannot be rediscovered.
+	awaitEngine func(context.Context)
 }
 
 func (k *kernelPorts) awaitTasks(ctx context.Context) {
+	k.awaitEngine(ctx)
 	if backoff.Sleep(ctx, taskRecoveryTime) == nil && k.plane != nil {
 		k.plane.AwaitTasks(ctx)
 	}

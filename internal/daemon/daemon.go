@@ -229,7 +229,9 @@ func assemble(
 		tasks.Pulling = d.images.Pulling
 	}
 	examiner := engineproxy.Doctor{Warnings: d.warnings}
-	d.ports, d.dataPlane = openNetworks(cfg, d.descriptionChanged, func(home, id string) bool { return d.leases.Vouches(home, id) })
+	vouches := func(home, id string) bool { return d.leases.Vouches(home, id) }
+	awaitEngine := func(ctx context.Context) { d.executor.AwaitEngine(ctx) }
+	d.ports, d.dataPlane = openNetworks(cfg, d.descriptionChanged, vouches, awaitEngine)
 	tasks.GuardStart = func(ctx context.Context, t *swarmv1.Task, start func() error) error {
 		return d.leases.Start(ctx, t, start)
 	}
@@ -323,9 +325,9 @@ func assemble(
 // openNetworks creates the ingress and the data plane. They refer to each other, so kernel is
 // completed afterwards. The data plane is nil if this machine cannot run overlay networks.
 func openNetworks(
-	cfg DaemonConfig, descriptionChanged wake.Signal, vouches func(homeID, leaseID string) bool,
+	cfg DaemonConfig, descriptionChanged wake.Signal, vouches func(homeID, leaseID string) bool, awaitEngine func(context.Context),
 ) (*ingress.Ingress, *network.DataPlane) {
-	kernel := new(kernelPorts)
+	kernel := &kernelPorts{awaitEngine: awaitEngine}
 	ports := ingress.New(ingress.Config{
 		AwaitTasks: kernel.awaitTasks, Forward: kernel.forward, Machine: network.Machine{},
 		ForgetClosed: kernel.forgetClosed, ConflictsChanged: descriptionChanged,

@@ -43,10 +43,12 @@ func TestLease_needsNeitherTheEngineNorOtherStacks(t *testing.T) {
 	s.Start("n2", s.Exe)
 	awaitProtection(s, "shop")
 
-	t.Log("the engine of the shop is away for longer than the lease")
+	t.Log("the engine of the shop is away for longer than the lease, and skep restarts meanwhile")
 	onHome := dockerOf(s.Lab.Machines()[0])
 	pid := s.Run(onHome + " inspect -f '{{.State.Pid}}' $(" + onHome + " ps -q -f name=shop_db)")
 	s.Must(s.Lab.Kill(t.Context(), "n1"))
+	s.Daemons["n1"].Stop(t)
+	s.Daemons["n1"].Start(t) // s.Start would wait for the engine
 	time.Sleep(shortestLease + 2*time.Second)
 	s.Until("curl -sS -m 2 http://10.99.0.13:8080/ >answer")
 	s.Run("grep n1 answer")

@@ -155,6 +155,7 @@ func TestStart_afterABootNeedsTheManagers(t *testing.T) {
 			defer cancel()
 			hasStarted := false
 			err := m.Start(ctx, task, func() error {
+				synctest.Wait() // for the fence that the answer has caused
 				hasStarted = true
 				m.fence = nil // a new container has none
 				return nil

@@ -154,6 +154,7 @@ func (o *Orchestrator) commonInput(view *store.View, q *workqueue) reconciler.In
 	return reconciler.Input{
 		Cluster: view.Cluster(), Nodes: nodes, Runs: q.runs, Confirmed: o.confirmed,
 		Displaced:        func(t *swarmv1.Task) bool { return tasksite.Displaced(view, t) },
+		TakenOver:        func(t *swarmv1.Task) bool { return tasksite.TakenOver(view, t) },
 		RolledBack:       func(s *swarmv1.Service) (*swarmv1.ServiceSpec, *swarmv1.Version) { return dataspec.RolledBack(view, s) },
 		RollbackObstacle: func(s *swarmv1.Service) string { return rollbackObstacle(view, s) },
 	}

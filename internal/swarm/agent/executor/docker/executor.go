@@ -16,6 +16,7 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/registryauth"
+	"github.com/skep/skep/internal/lib/backoff"
 	"github.com/skep/skep/internal/lib/coalesce"
 	"github.com/skep/skep/internal/lib/panics"
 	"github.com/skep/skep/internal/swarm/agent/executor"
@@ -25,6 +26,9 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/localdata"
 	"github.com/skep/skep/internal/swarm/network/ingress"
 )
+
+// maxEngineAbsence is how long a node without its engine may still count as up.
+const maxEngineAbsence = 45 * time.Second
 
 // Config configures an Executor.
 type Config struct {
@@ -171,6 +175,17 @@ func New(cfg Config) (*Executor, error) {
 func (e *Executor) Ping(ctx context.Context) error {
 	_, err := e.engine.api().Ping(ctx, client.PingOptions{})
 	return engineError(ctx, err)
+}
+
+// AwaitEngine blocks while tasks run on without the engine, but for no longer than a node stays up in that state.
+func (e *Executor) AwaitEngine(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, maxEngineAbsence)
+	defer cancel()
+	for e.RunsTasks() && e.Ping(ctx) != nil {
+		if backoff.Sleep(ctx, maxPause) != nil {
+			return
+		}
+	}
 }
 
 // Run watches the engine's events and pulls images until ctx is canceled, then returns nil. The

@@ -25,6 +25,8 @@ type Input struct {
 	Runs map[string]Run
 	// Displaced reports whether a task must stop because of a volume, for example one that is being moved. It may be nil.
 	Displaced func(*swarmv1.Task) bool
+	// TakenOver reports whether a failover has taken the data of a task, which then serves no more. It may be nil.
+	TakenOver func(*swarmv1.Task) bool
 	// Confirmed reports whether the node of a task has had the chance to correct its stored status. It may be nil.
 	Confirmed func(*swarmv1.Task) bool
 	// RollbackObstacle says why a service can no longer have its previous spec, or returns "".

@@ -47,10 +47,10 @@ func (p *planner) isFinished(t *swarmv1.Task) bool {
 	return tasks.Ended(t) || (t.GetNodeId() != "" && p.Nodes.Get(t.GetNodeId()) == nil)
 }
 
-// isWorthWaitingFor reports whether a task may still be running, on a node that can report its end.
+// isWorthWaitingFor reports whether a task may still be serving, on a node that can report its end.
 func (p *planner) isWorthWaitingFor(t *swarmv1.Task) bool {
 	unreachable := t.GetNodeId() != "" && tasks.NodeDown(p.Nodes.Get(t.GetNodeId()))
-	return !tasks.Ended(t) && !unreachable
+	return !tasks.Ended(t) && !unreachable && !p.isTakenOver(t)
 }
 
 // mustMove reports whether a task must be replaced because its node was removed, is down or is drained,
@@ -64,6 +64,8 @@ func (p *planner) mustMove(t *swarmv1.Task) bool {
 }
 
 func (p *planner) isDisplaced(t *swarmv1.Task) bool { return p.Displaced != nil && p.Displaced(t) }
+
+func (p *planner) isTakenOver(t *swarmv1.Task) bool { return p.TakenOver != nil && p.TakenOver(t) }
 
 func isDiscarded(t *swarmv1.Task) bool { return t.GetDesiredState() == swarmv1.TaskState_REMOVE }
 

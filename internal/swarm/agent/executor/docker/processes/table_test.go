@@ -7,8 +7,9 @@ import (
 	"github.com/skep/skep/internal/swarm/agent/executor/docker/processes"
 )
 
-func inContainer(id string) *fstest.MapFile {
-	return &fstest.MapFile{Data: []byte("0::/system.slice/docker-" + id + ".scope\n")}
+// inContainer returns a /proc in which the process 7 belongs to a container.
+func inContainer(id string) fstest.MapFS {
+	return fstest.MapFS{"7/cgroup": {Data: []byte("0::/system.slice/docker-" + id + ".scope\n")}}
 }
 
 func TestTable_followsAProcessThroughARestartOfSkep(t *testing.T) {
@@ -21,13 +22,13 @@ func TestTable_followsAProcessThroughARestartOfSkep(t *testing.T) {
 		runs, hasDied bool
 	}{
 		"it runs": {
-			process: db, before: fstest.MapFS{"7/cgroup": inContainer("c0ffee")}, after: fstest.MapFS{"7/cgroup": inContainer("c0ffee")}, runs: true,
+			process: db, before: inContainer("c0ffee"), after: inContainer("c0ffee"), runs: true,
 		},
-		"it has ended": {process: db, before: fstest.MapFS{"7/cgroup": inContainer("c0ffee")}, hasDied: true},
+		"it has ended": {process: db, before: inContainer("c0ffee"), hasDied: true},
 		"its ID is reused": {
-			process: db, before: fstest.MapFS{"7/cgroup": inContainer("c0ffee")}, after: fstest.MapFS{"7/cgroup": inContainer("beef")}, hasDied: true,
+			process: db, before: inContainer("c0ffee"), after: inContainer("beef"), hasDied: true,
 		},
-		"a job has ended":    {process: job, before: fstest.MapFS{"7/cgroup": inContainer("c0ffee")}},
+		"a job has ended":    {process: job, before: inContainer("c0ffee")},
 		"skep cannot see it": {process: db},
 	} {
 		dir := t.TempDir()

@@ -293,7 +293,7 @@ func (s *Site) waitForWriters(v *store.View, service *swarmv1.Service, t *swarmv
 			continue
 		}
 		for _, m := range own {
-			if theirs, _ := records.MountOf(v, other, m.Name); theirs.Writes {
+			if theirs, _ := records.MountOf(v, other, m.Name); theirs.Writes && !hasTakenOver(v, other, m.Name) {
 				text := fmt.Sprintf("task %s has stopped writing to the volume %s", swarmv1.TaskName(other), m.Name)
 				s.Wait = extension.VolumeBusyWait(m.Name, text)
 				return

@@ -101,9 +101,7 @@ func TestStalledLease_failsOverAfterTheWaitUnlessTheEngineReturns(t *testing.T) 
 		s.setStalled(true)
 		s.wantHome(localvolume.LeaseTime, "n1")
 		s.wantHome(10*time.Second, "n2")
-		if all := records.Failovers(s.store.View()); len(all) != 1 || all[0].Cause != localvolume.NoEngine {
-			s.Errorf("the failovers are %+v", all)
-		}
+		s.wantFailover(localvolume.NoEngine, ofStandby) // although n1 has not reported the end of its task
 	})
 }
 
