@@ -17,7 +17,7 @@ func TestRunGrowth_waitsLongerWhileBackendsKeepComing(t *testing.T) {
 		p := &DataPlane{grown: map[string]bool{}, growthWake: wake.New()}
 		p.ctx, p.cancel = context.WithCancel(t.Context())
 		defer p.cancel()
-		go p.runGrowth()
+		go p.runGrowth(p.ctx)
 		isDeferred := func() bool {
 			synctest.Wait()
 			p.mu.Lock()
