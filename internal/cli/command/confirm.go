@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -79,7 +80,7 @@ func ask(ctx context.Context, cmd *cobra.Command) bool {
 // which must not lose a line. So a line that is visibly no answer stays unread, and the result is empty.
 func readAnswer(in io.Reader) string {
 	start := firstLine(peek(in, maxAnswer))
-	if !strings.HasPrefix("yes", start) && !strings.HasPrefix("no", start) {
+	if !slices.Contains([]string{"", "y", "ye", "yes", "n", "no"}, start) {
 		return ""
 	}
 	line, _ := bufio.NewReader(byteReader{io.LimitReader(in, maxAnswer)}).ReadBytes('\n') // the end of the input ends the line

@@ -13,9 +13,10 @@ import (
 const (
 	// SwarmContext is the name of a swarm's docker context, unless the user gives it another.
 	SwarmContext = "skep"
-	// SwarmDescription and UserDescription begin the descriptions of the contexts of skep install and of skep user add.
+	// SwarmDescription begins the description of a context of skep install.
 	SwarmDescription = "skep swarm "
-	UserDescription  = "skep user "
+	// UserDescription begins the description of a context of skep user add.
+	UserDescription = "skep user "
 )
 
 // isLocalContext reports whether a context stands for this computer's own engine. The programs that run such an engine make
