@@ -116,7 +116,6 @@ func TestProject_isSelectedAlikeInEveryCommand(t *testing.T) {
 		"volume use": "--dry-run data n1", "volume give-up": "--dry-run data", "volume move": "--dry-run n1", "volume export": "-o b.tar",
 		"volume import": "--dry-run -i a.tar", "volume failover": "--dry-run", "snapshot export": "-o b.tar data",
 	}
-	takesAllStacks := []string{"status", "volume ls", "snapshot create", "snapshot ls", "snapshot test"}
 	eachCommand(t, cli.Command(), func(t *testing.T, cmd *cobra.Command, line string) {
 		takesStack := cmd.Flag("stack") != nil && line != "user add" || strings.Contains(cmd.Use, "VOLUME")
 		if !takesStack {
@@ -130,9 +129,6 @@ func TestProject_isSelectedAlikeInEveryCommand(t *testing.T) {
 				api := inStagedShop(t)
 				flags := way
 				if name, value, isVariable := strings.Cut(way, "="); isVariable {
-					if slices.Contains(takesAllStacks, line) {
-						return
-					}
 					t.Setenv(name, value)
 					flags = ""
 				}
@@ -145,6 +141,26 @@ func TestProject_isSelectedAlikeInEveryCommand(t *testing.T) {
 			})
 		}
 	})
+}
+
+func TestProject_withAnEmptyNameInItsVariableIsRefused(t *testing.T) {
+	api := inStagedShop(t)
+	t.Setenv("COMPOSE_PROJECT_NAME", "")
+	for _, line := range []string{"down --volumes --yes", "stop db", "deploy --yes", "snapshot create"} {
+		status, out := skepWithInput(t, "", strings.Fields(line)...)
+		if status == 0 || !strings.Contains(out, "COMPOSE_PROJECT_NAME is empty") || hasChanges(api) {
+			t.Errorf("%s ends with %d after %q: %s", line, status, api.received(), out)
+		}
+	}
+}
+
+func TestProject_doesNotTakeAnotherStackForItsService(t *testing.T) {
+	api := inStagedShop(t)
+	t.Chdir("staging")
+	status, out := skepWithInput(t, "", "down", "shop")
+	if status == 0 || !strings.Contains(out, "add --stack shop") || hasChanges(api) {
+		t.Errorf("status %d after %q: %s", status, api.received(), out)
+	}
 }
 
 func TestProject_thatCannotBeReadIsNotReplacedByAnother(t *testing.T) {

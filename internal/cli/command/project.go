@@ -16,7 +16,7 @@ import (
 
 // This file selects a project as Compose does, in the same way for all commands. The current directory and Compose's
 // variables only supply a name that the command line lacks. A command that takes all stacks without a name does so in any
-// directory, because scripts rely on that.
+// directory, because scripts rely on that. Only flags and variables narrow it.
 
 // ProjectFlags are the flags with which Compose selects a project. --project-name, --stack and the argument STACK all give
 // the stack's name, and must agree. Without them, the stack has the name of the project.
@@ -90,13 +90,30 @@ func (f *ProjectFlags) Read(cmd *cobra.Command) (composefile.Outline, error) {
 	return project, err
 }
 
-// Stack returns the stack that the command line selects, or "". It is for commands that otherwise take all stacks.
+// Stack returns the stack that the command line or Compose's variables select, or "". It is for commands that otherwise take
+// all stacks.
 func (f *ProjectFlags) Stack(cmd *cobra.Command) (string, error) {
-	if !f.IsGiven() {
+	if !f.IsGiven() && !composefile.IsSelectedBy(os.Environ()) {
 		return "", nil
 	}
 	project, err := f.Read(cmd)
 	return project.Name, err
+}
+
+// WithStacksOrAll is WithStackArgument for a command that takes all stacks if none is selected.
+func (f *ProjectFlags) WithStacksOrAll(cmd *cobra.Command) *cobra.Command {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			return run(cmd, args)
+		}
+		stack, err := f.Stack(cmd)
+		if err != nil {
+			return err
+		}
+		return run(cmd, strings.Fields(stack))
+	}
+	return f.WithStackArgument(cmd)
 }
 
 // WithStackArgument adds the flags to a command that begins its arguments with a stack. The stack that they select counts as

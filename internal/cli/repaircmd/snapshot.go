@@ -38,7 +38,7 @@ After a repair, this ends the fault about the damage. No snapshot can be saved w
 The services that write to its data must work on it. A failure is a fault until a test passes.`,
 	}, testSnapshots)
 	for _, ofStacks := range []*cobra.Command{create, newSnapshotListCommand(), test} {
-		cmd.AddCommand(new(command.ProjectFlags).WithStackArgument(ofStacks))
+		cmd.AddCommand(new(command.ProjectFlags).WithStacksOrAll(ofStacks))
 	}
 	cmd.AddCommand(newSnapshotRestoreCommand(), newSnapshotExportCommand(), newSnapshotSetupCommand(), check, newSnapshotPruneCommand())
 	return cmd
@@ -77,7 +77,9 @@ func newSnapshotSetupCommand() *cobra.Command {
 
 Variables such as AWS_ACCESS_KEY_ID and RESTIC_CACERT work as for restic. The swarm stores
 them, with the files that they name.
-Without REPOSITORY, the command changes only what its flags say, and prints the settings.`,
+Without REPOSITORY, the command changes only what its flags say, and prints the settings.
+With a retention that keeps less than the present one, it
+` + command.LossHelp + `.`,
 		Example: "  skep snapshot setup --ssh-key backup.key sftp:backup@vault.example.com:skep",
 	}, f.run)
 	cmd.Flags().StringVar(&f.request.Schedule, "schedule", "",
@@ -87,7 +89,24 @@ Without REPOSITORY, the command changes only what its flags say, and prints the 
 	cmd.Flags().StringVar(&f.request.Test, "test", "", "`CRON` line that says when to test the snapshots, or off (default: unchanged, or off)")
 	cmd.Flags().StringVar(&f.limit, "limit-upload", "", "the most `BYTES` to upload in a second, such as 2m, or 0 for no limit (default: unchanged)")
 	cmd.Flags().BoolVar(&f.request.Off, "off", false, "stop saving, and forget the repository; its snapshots stay")
+	command.AddYesFlag(cmd)
 	return withCredentials(cmd)
+}
+
+// confirmRetention needs a yes if a new retention lets the next upkeep delete snapshots that the present one keeps.
+func confirmRetention(cmd *cobra.Command, api *skepclient.Client, keep string) error {
+	if _, err := snapshot.KeepFlags(keep); err != nil {
+		return err
+	}
+	now, err := api.Snapshots(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if now.Repository == "" || snapshot.KeepsAtLeast(keep, now.Keep) {
+		return nil
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "The retention changes from %s to %s.\n", now.Keep, keep)
+	return command.ConfirmLoss(cmd, "The swarm will delete the snapshots that only the former one keeps.")
 }
 
 func (f *snapshotSetupFlags) run(cmd *cobra.Command, api *skepclient.Client, args []string) (err error) {
@@ -101,6 +120,11 @@ func (f *snapshotSetupFlags) run(cmd *cobra.Command, api *skepclient.Client, arg
 			return command.Usagef("--limit-upload takes bytes per second, such as 500k or 2m")
 		}
 		request.LimitUpload = &limit
+	}
+	if request.Keep != "" {
+		if err := confirmRetention(cmd, api, request.Keep); err != nil {
+			return err
+		}
 	}
 	if request.Repository, err = readRepository(cmd, strings.Join(args, "")); err != nil {
 		return err

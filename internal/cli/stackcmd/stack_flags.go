@@ -101,7 +101,7 @@ func (c *stackClient) selection(names []string) (deploy.Selection, error) {
 	for _, name := range names {
 		service, err := c.service(name)
 		if err != nil && len(names) == 1 && c.isStack(name) {
-			return c.activeServices(name), nil
+			return c.activeServices(name), c.checkIsMeant(name)
 		}
 		if err != nil {
 			return in, err
@@ -117,6 +117,14 @@ func (c *stackClient) selection(names []string) (deploy.Selection, error) {
 		in.Services = append(in.Services, service.Spec.Name)
 	}
 	return in, nil
+}
+
+// checkIsMeant refuses another stack's name as an argument in a project. The user may have meant a service of that name.
+func (c *stackClient) checkIsMeant(name string) error {
+	if c.stack == "" || c.stack == name {
+		return nil
+	}
+	return fmt.Errorf("the project %s has no service %s; for the stack of that name, add --stack %[2]s", c.stack, name)
 }
 
 // isStack reports whether an argument may mean a whole stack. It cannot mean another one than the flags have chosen.

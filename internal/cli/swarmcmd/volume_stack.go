@@ -148,7 +148,8 @@ func (m *volumeMove) cancelStack(ctx context.Context) error {
 	case errdefs.IsNotFound(restoreErr) && err != nil:
 		return err
 	case errdefs.IsNotFound(restoreErr):
-		return fmt.Errorf("nothing of stack %s is being moved, imported or restored", m.stack)
+		return fmt.Errorf("the managers carry out no move, import or restore of stack %s; "+
+			"to end an import or a restore that still transfers its data, interrupt its command", m.stack)
 	case restoreErr != nil:
 		return restoreErr
 	}

@@ -139,6 +139,10 @@ const envFilesVariable = "COMPOSE_ENV_FILES"
 
 // discover finds the files and the variables of a project. The result may have no files.
 func (p *Project) discover(o Options) (*cli.ProjectOptions, error) {
+	// Compose ignores it. But a script whose variable is not set must not reach the project in whose directory it runs.
+	if name, isSet := types.NewMapping(o.Environ)[consts.ComposeProjectName]; isSet && o.Name == "" && strings.TrimSpace(name) == "" {
+		return nil, errors.New(consts.ComposeProjectName + " is empty: give it a name, or unset it")
+	}
 	envFiles := o.EnvFiles
 	if len(envFiles) == 0 {
 		envFiles = splitList(types.NewMapping(o.Environ)[envFilesVariable])
@@ -153,6 +157,13 @@ func (p *Project) discover(o Options) (*cli.ProjectOptions, error) {
 		cli.WithEnvFiles(envFiles...), p.readDotEnv,
 		cli.WithConfigFileEnv, cli.WithDefaultConfigPath,
 		cli.WithEnvFiles(envFiles...), p.readDotEnv)
+}
+
+// IsSelectedBy reports whether an environment has a variable with which Compose selects a project.
+func IsSelectedBy(environ []string) bool {
+	variables := types.NewMapping(environ)
+	_, hasName := variables[consts.ComposeProjectName]
+	return hasName || variables[consts.ComposeFilePath] != "" || variables[envFilesVariable] != ""
 }
 
 func activeProfiles(o Options, variables types.Mapping) []string {

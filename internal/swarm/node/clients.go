@@ -9,6 +9,7 @@ import (
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/control"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
@@ -86,6 +87,15 @@ func (n *Node) CheckQuorum() error {
 func (n *Node) HasNetwork(name string) bool {
 	s := n.Store()
 	return s != nil && s.View().Networks.ByName(name) != nil
+}
+
+// StackWritingTo is records.StackWritingTo for the store of this node's manager.
+func (n *Node) StackWritingTo(volume string) string {
+	s := n.Store()
+	if s == nil {
+		return ""
+	}
+	return records.StackWritingTo(s.View(), volume)
 }
 
 // HasStack reports whether the store of this node's manager has a service of that stack.

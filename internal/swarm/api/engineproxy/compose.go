@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/mount"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/apifilter"
@@ -35,39 +36,82 @@ func (p *Proxy) refuseCompose(r *http.Request, path string) error {
 	if !p.swarm.Manages() {
 		return nil
 	}
-	project, err := composeProject(r, path)
-	if err != nil || project == "" {
+	request, err := readComposeRequest(r, path)
+	if err != nil || request.project == "" {
 		return err
 	}
-	// Other users cannot change the stack, and must not learn that it exists.
-	isVisible := access.UserOf(r.Context()).Sees(map[string]string{swarmv1.LabelStack: project})
-	if !isVisible || !p.node.HasStack(project) {
-		return nil
+	// Other users cannot change a stack, and must not learn that it exists.
+	isVisible := func(stack string) bool {
+		return access.UserOf(r.Context()).Sees(map[string]string{swarmv1.LabelStack: stack})
 	}
+	if isVisible(request.project) && p.node.HasStack(request.project) {
+		return errDeployedProject(request.project)
+	}
+	// A volume with a name in the Compose file is the same one under each name of the project.
+	for _, volume := range request.writtenVolumes {
+		if stack := p.node.StackWritingTo(volume); stack != "" && isVisible(stack) {
+			return errdefs.ErrConflict.WithMessage(fmt.Sprintf("the volume %s has the data of the stack %s, and Compose would write "+
+				"to it too. Give this project a volume of its own, or mount that one read-only", volume, stack))
+		}
+	}
+	return nil
+}
+
+func errDeployedProject(project string) error {
 	return errdefs.ErrConflict.WithMessage(fmt.Sprintf("%s is a stack of this swarm, and Compose would work on its data. "+
 		"For the stack, use skep deploy, skep ps or skep down. To develop on your own computer, run docker context use default "+
 		"there, and unset DOCKER_HOST and DOCKER_CONTEXT. For a separate project here, give Compose another name with -p", project))
 }
 
-// composeProject returns the project for which a request creates an object, or for which Compose lists containers. It is "" for
-// all other requests.
-func composeProject(r *http.Request, path string) (string, error) {
+// composeRequest describes a request that creates an object for Compose, or with which Compose lists containers.
+type composeRequest struct {
+	project        string // empty for all other requests
+	writtenVolumes []string
+}
+
+func readComposeRequest(r *http.Request, path string) (composeRequest, error) {
 	if r.Method == http.MethodGet && path == "/containers/json" {
-		return listedProject(r), nil
+		return composeRequest{project: listedProject(r)}, nil
 	}
 	creations := []string{"/containers/create", "/networks/create", "/volumes/create"}
 	if r.Method != http.MethodPost || !slices.Contains(creations, path) {
-		return "", nil
+		return composeRequest{}, nil
 	}
 	body, err := dockerapi.ReadJSON(r)
 	if err != nil {
-		return "", err
+		return composeRequest{}, err
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	r.ContentLength = int64(len(body))
-	var object struct{ Labels map[string]string }
+	var object struct {
+		Labels     map[string]string
+		HostConfig mountConfig
+	}
 	_ = json.Unmarshal(body, &object) // the engine reports what is wrong
-	return object.Labels[labelComposeProject], nil
+	return composeRequest{object.Labels[labelComposeProject], object.HostConfig.writtenVolumes()}, nil
+}
+
+// mountConfig has the mounts in the HostConfig of a container.
+type mountConfig struct {
+	Binds  []string
+	Mounts []mount.Mount
+}
+
+// writtenVolumes returns the names of the volumes that are not mounted read-only.
+func (c mountConfig) writtenVolumes() (names []string) {
+	for _, bind := range c.Binds {
+		parts := strings.Split(bind, ":")
+		isReadOnly := len(parts) > 2 && slices.Contains(strings.Split(parts[2], ","), "ro")
+		if !isReadOnly && !strings.HasPrefix(bind, "/") {
+			names = append(names, parts[0])
+		}
+	}
+	for _, m := range c.Mounts {
+		if m.Type == mount.TypeVolume && !m.ReadOnly {
+			names = append(names, m.Source)
+		}
+	}
+	return names
 }
 
 // listedProject returns the project of a list that Compose asks for, or "". Other clients may still list a project's containers,

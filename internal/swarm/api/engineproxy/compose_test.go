@@ -11,6 +11,29 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 )
 
+func TestCompose_ofAnotherProjectCannotWriteToTheVolumeOfAStack(t *testing.T) {
+	s := open(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") })
+	s.initSwarm()
+	status, answer := s.call("POST", "/services/create", `{"Name":"shop_db","Labels":{"com.docker.stack.namespace":"shop"},
+		"TaskTemplate":{"ContainerSpec":{"Image":"db","Mounts":[{"Type":"volume","Source":"orders","Target":"/data"}]}}}`)
+	if status != http.StatusCreated {
+		t.Fatal(answer)
+	}
+	for mounts, want := range map[string]int{
+		`"Binds":["orders:/data:rw"]`:                                                     http.StatusConflict,
+		`"Binds":["orders:/data"]`:                                                        http.StatusConflict,
+		`"Binds":["orders:/data:z,ro"]`:                                                   http.StatusOK,
+		`"Binds":["dev_orders:/data"]`:                                                    http.StatusOK,
+		`"Mounts":[{"Type":"volume","Source":"orders","Target":"/data"}]`:                 http.StatusConflict,
+		`"Mounts":[{"Type":"volume","Source":"orders","Target":"/data","ReadOnly":true}]`: http.StatusOK,
+	} {
+		status, answer := s.call("POST", "/containers/create", `{"Labels":{"com.docker.compose.project":"dev"},"HostConfig":{`+mounts+`}}`)
+		if status != want {
+			t.Errorf("%s gets %d %s", mounts, status, answer)
+		}
+	}
+}
+
 func TestCompose_isRefusedOnlyForADeployedStack(t *testing.T) {
 	s := open(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "[]") })
 	s.initSwarm()

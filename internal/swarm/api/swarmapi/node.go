@@ -47,6 +47,8 @@ type Node interface {
 	HasNetwork(name string) bool
 	// HasStack reports whether this node's own store has a service of that stack. The store may be behind.
 	HasStack(name string) bool
+	// StackWritingTo returns a stack with a service that writes to a volume, or "". It reads the same store.
+	StackWritingTo(volume string) string
 	// Secret returns a secret with its data from this node's own store, or nil.
 	Secret(id string) *swarmv1.Secret
 	// CurrentView returns all that the leader has committed, with the data of secrets.

@@ -23,7 +23,9 @@ func TestVolumes_reachTheLeaderAndKeepTheKindsOfErrors(t *testing.T) {
 	d.Want("GET", "/skep/volumes", nil, 200, `[]`)
 	d.Want("POST", "/skep/volumes/db/use?node="+swarmtest.NodeID, nil, 200, `{"Verified":false}`)
 	d.Want("POST", "/skep/volumes/db/move?node="+swarmtest.NodeID, nil, 200, `{"ID":""}`)
-	d.Want("POST", "/skep/volumes/db/cancel-move", nil, 409, message("volume db is not being moved"))
+	d.Want("POST", "/skep/volumes/db/cancel-move", nil, 409, message("volume db is not being moved; "+
+		"to end an import or a restore that still transfers its data, interrupt its command"))
+	d.Want("POST", "/skep/stacks/shop/cancel-restore", nil, 404, message("the stack shop is not being restored"))
 	d.Want("POST", "/skep/volumes/db/move", nil, 400, message("the hostname or ID of a node is required"))
 	d.Want("GET", "/skep/volumes/x", nil, 404, message("the swarm has no local volume x; see skep volume ls"))
 	ask[any](d, "POST", "/skep/volumes/db/give-up", "", 204)

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -89,6 +90,40 @@ func KeepFlags(keep string) (flags []string, _ error) {
 		flags = append(flags, "--keep-"+rule)
 	}
 	return flags, nil
+}
+
+// KeepsAtLeast reports whether a retention certainly keeps each snapshot that a former one keeps. Both must be valid.
+func KeepsAtLeast(keep, former string) bool {
+	if keep == KeepAll || former == KeepAll {
+		return keep == KeepAll
+	}
+	rules := keepRules(keep)
+	for name, was := range keepRules(former) {
+		// Both are a number, and for within also units. Different units are not compared.
+		count, unit := splitNumber(rules[name])
+		formerCount, formerUnit := splitNumber(was)
+		if unit != formerUnit || count < formerCount {
+			return false
+		}
+	}
+	return true
+}
+
+// keepRules returns the values of a retention's rules, by name.
+func keepRules(keep string) map[string]string {
+	rules := map[string]string{}
+	for rule := range strings.SplitSeq(keep, ",") {
+		name, value, _ := strings.Cut(strings.TrimSpace(rule), "=")
+		rules[name] = value
+	}
+	return rules
+}
+
+// splitNumber returns the number with which a text begins, or 0, and the rest.
+func splitNumber(text string) (number int, rest string) {
+	rest = strings.TrimLeft(text, "0123456789")
+	number, _ = strconv.Atoi(strings.TrimSuffix(text, rest)) // 0 without digits
+	return number, rest
 }
 
 // Record has the results of the work on one repository.

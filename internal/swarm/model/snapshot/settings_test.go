@@ -88,3 +88,18 @@ func TestOverviewOf_saysWhenATestOrTheUpkeepIsDue(t *testing.T) {
 		t.Errorf("during an upload of weeks, the stack is due at %s and the upkeep at %s", o.Stacks["shop"].Due, o.Upkeep.Due)
 	}
 }
+
+func TestKeepsAtLeast(t *testing.T) {
+	const former = "within=3d,daily=14"
+	for keep, want := range map[string]bool{
+		former: true, "all": true, "daily=100, within=10d,yearly=2": true,
+		"daily=14": false, "within=3d,daily=9": false, "within=5h,daily=14": false,
+	} {
+		if got := snapshot.KeepsAtLeast(keep, former); got != want {
+			t.Errorf("%s: got %v", keep, got)
+		}
+	}
+	if snapshot.KeepsAtLeast("yearly=999", "all") {
+		t.Error("a rule keeps as much as all")
+	}
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes/loops/precheck"
+	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumeapi"
 	"github.com/skep/skep/internal/swarm/manager/watchapi"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -145,6 +146,11 @@ func (b notifyingStream) RecvMsg(m any) error {
 		b.tell()
 	}
 	return err
+}
+
+// StackWritingTo implements swarmapi.Node.
+func (n *Node) StackWritingTo(volume string) string {
+	return records.StackWritingTo(n.Store.View(), volume)
 }
 
 // HasStack implements swarmapi.Node.

@@ -149,6 +149,16 @@ func Users(v *store.View) map[string][]*User {
 	return users
 }
 
+// StackWritingTo returns a stack with a service that writes to the current data of a volume, or "".
+func StackWritingTo(v *store.View, volume string) string {
+	for _, u := range Users(v)[volume] {
+		if stack := StackOf(u.Service); stack != "" && u.Mount.WritesAtHome() {
+			return stack
+		}
+	}
+	return ""
+}
+
 // MayUseVolumes reports whether tasks of s may mount a local volume. They may still have the previous spec.
 func MayUseVolumes(s *swarmv1.Service) bool {
 	current, previous := &swarmv1.Task{Spec: s.GetSpec().GetTask()}, &swarmv1.Task{Spec: s.GetPreviousSpec().GetTask()}

@@ -235,7 +235,8 @@ func Cancel(tx *store.Tx, volume string, now time.Time) error {
 		return records.Unknown(volume)
 	}
 	if r.Move == nil {
-		return records.Conflict("volume %s is not being moved", volume)
+		return records.Conflict("volume %s is not being moved; to end an import or a restore that still transfers its data, "+
+			"interrupt its command", volume)
 	}
 	return cancel(tx, records.OperationOf(tx.View, r.Move.ID), "volume "+volume, now)
 }
