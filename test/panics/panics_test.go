@@ -86,6 +86,8 @@ func newSwarm(t *testing.T) swarm {
 	s := swarm{shellswarm.New(t, cfg, 3)}
 	s.DaemonEnv = []string{mendedVariable + "=" + filepath.Join(s.Dir, "mended")}
 	s.DaemonFlags = []string{usertest.ListenFlag, "--image-gc-threshold=95%"} // each starts a loop
+	// A busy machine may delay heartbeats for a second. That must not cause an election.
+	s.DaemonFlags = append(s.DaemonFlags, "--election-tick=100")
 	client := s.Exe
 	withBugs, err := os.Executable()
 	s.Must(err)
@@ -107,10 +109,12 @@ func (s swarm) deployCommand(stack, file string) string {
 	return fmt.Sprintf("$SKEP deploy --yes -f %s.yaml %[1]s", stack)
 }
 
-// beginDeploy creates the services of a stack. The bugs keep the deploy from finishing.
+// beginDeploy creates the services of a stack. The bugs keep the deploy from finishing, and on a busy machine its
+// timeout may come before the last service.
 func (s swarm) beginDeploy(stack, file string) {
 	s.T.Helper()
-	s.Run(s.deployCommand(stack, file) + " --timeout 5s; docker service ls | grep " + stack + "_")
+	services := strings.Count(file, app)
+	s.Until(fmt.Sprintf("%s --timeout 5s; test $(docker service ls | grep -c ' %s_') = %d", s.deployCommand(stack, file), stack, services))
 }
 
 // deployShopAwayFrom deploys a protected stack with one row, and returns its home once the standby has that row.
@@ -149,8 +153,10 @@ func (s swarm) awaitPanics(works ...string) {
 // checkOneTerm checks that the first leader has led all the time.
 func (s swarm) checkOneTerm() {
 	s.T.Helper()
-	if terms := strings.Count(s.logs(), "this manager is now the leader"); terms != 1 {
-		s.T.Errorf("the managers have had %d terms", terms)
+	logs := s.logs()
+	if terms := strings.Count(logs, "this manager is now the leader"); terms != 1 {
+		about := regexp.MustCompile(`(?m)^\S+ level=(INFO|WARN) .*leader.*$`).FindAllString(logs, -1)
+		s.T.Errorf("the managers have had %d terms:\n%s", terms, strings.Join(about, "\n"))
 	}
 }
 

@@ -71,6 +71,15 @@ func (s step) key() jobKey {
 	return jobKey{standby: s.standby.ID}
 }
 
+// work names the step in the report of a panic. A new standby has no volumes yet.
+func (s step) work() panics.Work {
+	volumes := s.standby.Volumes()
+	if s.protection != nil {
+		volumes = records.NamesOf(s.protection.Records)
+	}
+	return panics.Work{Name: "work on a standby", Object: cmp.Or(strings.Join(volumes, ", "), s.standby.ID)}
+}
+
 // job is the latest step that has begun, with its rest after a failure.
 type job struct {
 	step
@@ -147,8 +156,7 @@ func (c Controller) start(ctx context.Context, goroutines *sync.WaitGroup, s ste
 			carryOut = c.tidy
 		default:
 		}
-		work := panics.Work{Name: "work on a standby", Object: strings.Join(s.standby.Volumes(), ", ")}
-		err := panics.Try(ctx, work, func(ctx context.Context) error { return carryOut(ctx, s) })
+		err := panics.Try(ctx, s.work(), func(ctx context.Context) error { return carryOut(ctx, s) })
 		if err == nil || ctx.Err() != nil {
 			return
 		}
