@@ -181,7 +181,7 @@ func dataCommands() []command {
 		},
 		{
 			script: "$SKEP volume move --cancel --stack $STACK",
-			others: refused("no data of stack $STACK is being moved"), cells: lacksData,
+			others: refused("no move, import or restore of stack $STACK"), cells: lacksData,
 		},
 		{
 			script: "$SKEP volume failover --yes --stack $STACK", writes: "newest", needsStandby: true,
