@@ -275,7 +275,8 @@ func removals() []command {
 // prune runs once for all stacks, because it locks the repository. The list then has only the snapshots of the neighbors.
 func prune() command {
 	return command{
-		script: "$SKEP snapshot prune --yes --remove nodata,stopped,zero,jobs,global,lender,borrower,failed $REPOSITORY && $SKEP snapshot ls",
+		script: "$SKEP snapshot prune --yes --remove nodata,stopped,zero,jobs,global,lender,borrower,failed $REPOSITORY && " +
+			"unset COMPOSE_PROJECT_NAME COMPOSE_FILE && $SKEP snapshot ls",
 		others: ok(`\n$STACK +\w+ [^\n]* 0 +1\n.*\nID [^\n]*\n(\w+ +(guest|owner) [^\n]*\n){2}$`),
 	}
 }

@@ -156,7 +156,7 @@ func testSnapshots(t *testing.T, transports []transport, to *task) {
 	admin.Skep(t, "snapshot", "setup", "--password-file", filepath.Join(dir, "password"), filepath.Join(dir, "repository")).Output()
 	for _, via := range transports[1:] {
 		write("after")
-		via.client.Skep(t, "snapshot", "restore", "--yes", name).Want("(?s).*The stack " + name + " runs.*")
+		via.client.Skep(t, "snapshot", "restore", "--yes", name).Want("(?s).*The stack " + name + " is restored. Scaled to 0.*")
 		to.node.wantFile(t, to.idleVolume, "saved", "before")
 		via.client.Skep(t, "snapshot", "export", name, to.idleVolume, "saved").Want("(?s).*before.*")
 	}
