@@ -11,6 +11,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -116,11 +117,30 @@ func (w *simulatedSwarm) hasTrueReason(view *store.View, t *swarmv1.Task) bool {
 	}
 	if strings.HasPrefix(reason, "no suitable node") {
 		nodes := slices.Collect(view.Nodes.All())
-		return !slices.ContainsFunc(nodes, func(n *swarmv1.Node) bool { return fits(view, t, n) })
+		return !slices.ContainsFunc(nodes, func(n *swarmv1.Node) bool { return fits(view, t, n) && !needsKeptMemory(view, t, n) })
 	}
 	all := func(*swarmv1.Task) bool { return true } // in a settled swarm, each node has reported
 	waitsFor, _ := startorder.TaskReason(view, view.Services.Get(t.GetServiceId()), t, time.Now(), all)
 	return waitsFor.Text != ""
+}
+
+// needsKeptMemory reports whether t would need the memory that a node keeps for other replicas, which wait at the new home
+// of their data.
+func needsKeptMemory(view *store.View, t *swarmv1.Task, n *swarmv1.Node) bool {
+	free := int64(nodeMemory)
+	for other := range view.Tasks.ByNode(n.GetId()) {
+		if tasks.Occupies(other) && slotKeyOf(other) != slotKeyOf(t) {
+			free -= reserved(other)
+		}
+	}
+	for _, arrival := range datagroup.Arrivals(view) {
+		for _, replica := range arrival.Replicas {
+			if arrival.NodeID == n.GetId() && slotKeyOf(replica) != slotKeyOf(t) && reserved(replica) <= free {
+				free -= reserved(replica)
+			}
+		}
+	}
+	return free < reserved(t)
 }
 
 func nodeNamed(view *store.View, hostname string) *swarmv1.Node {
