@@ -35,7 +35,7 @@ func reportsDownHome(s *swarm) {
 	before := s.listed()
 	s.Crash("n3")
 	s.Until("docker node ls | grep n3.*Down")
-	s.Run("! $SKEP snapshot setup --keep last=1 >refusal 2>&1 </dev/null && grep 'retention changes' refusal && grep -e --yes refusal")
+	s.want(s.refused("n2", "setup --keep last=1"), "retention changes", "add --yes")
 	s.snapshot("n2", "setup --schedule '@every 20s' --keep last=1 --yes")
 	o := s.awaitOverview(func(o snapshot.Overview) bool { return !o.Upkeep.Time.IsZero() && o.Stacks["blog"].Error != "" })
 	s.snapshot("n1", "setup "+rarely)
