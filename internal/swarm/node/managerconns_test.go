@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -72,6 +73,56 @@ func TestWorker_closesConnectionsToFormerManagersAndOfTheOldRoot(t *testing.T) {
 	}
 	m1.updateCluster(func(spec *swarmv1.ClusterSpec) { spec.CaConfig.ForceRotate++ })
 	until(t, "the worker has closed the connection of the old root", isShutdown(stays))
+}
+
+// nextManager returns the address to which a new connection of the node goes.
+func nextManager(m *machine, from node.NetworkMember) string {
+	m.t.Helper()
+	conn, done, err := from.Connect(m.ctx())
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	defer done(true)
+	return strings.TrimPrefix(conn.Target(), "passthrough:///")
+}
+
+// losesRaces keeps a node from preferring the manager at addr.
+func losesRaces(addr string) grpc.DialOption {
+	return grpc.WithChainUnaryInterceptor(func(
+		ctx context.Context, method string, request, reply any, conn *grpc.ClientConn,
+		invoke grpc.UnaryInvoker, options ...grpc.CallOption,
+	) error {
+		if method == swarmv1.CA_GetRootCACertificate_FullMethodName && strings.HasSuffix(conn.Target(), addr) {
+			return context.DeadlineExceeded
+		}
+		return invoke(ctx, method, request, reply, conn, options...)
+	})
+}
+
+// A former manager may be a stolen machine that poses as the leader.
+func TestWorker_stopsPreferringAManagerThatWasDemoted(t *testing.T) {
+	t.Parallel()
+	m1, m2, w1 := newMachine(t, "m1"), newMachine(t, "m2"), newMachine(t, "w1")
+	networks := idleNetworks{make(chan node.NetworkMember)}
+	w1.cfg = func(c *machineConfig) {
+		c.Networks = networks
+		c.DialOptions = append(c.DialOptions, losesRaces(m1.addr))
+	}
+	w1.restart()
+	m1.initSwarm()
+	w1.join(m1, worker) // its session is with m1, so none of its connections fails later
+	m2.join(m1, manager)
+	member := <-networks.members
+	until(t, "the worker prefers m2", func() bool {
+		_, err := w1.CheckVolume(w1.ctx(), "data") // it first looks for the quickest manager
+		return err == nil && nextManager(w1, member) == m2.addr
+	})
+
+	m1.setRole(m2, worker)
+	until(t, "the worker knows one manager", func() bool { return len(w1.Local().Remotes) == 1 })
+	if got := nextManager(w1, member); got != m1.addr {
+		t.Errorf("the worker connects to %s, want the remaining manager at %s", got, m1.addr)
+	}
 }
 
 // Otherwise a node that has renewed its certificate since the backup would be refused by the next rotation.

@@ -60,9 +60,8 @@ type membership struct {
 	removed     bool              // the manager was removed from the quorum, and not promoted since
 	managerErr  error             // why the manager has stopped, if its log is the cause
 	skipOwn     bool              // the last connection to the own manager failed: try another one next
-	proven      provenManager
-	contactLost bool // a connection to a manager has failed since the last session message
-	portTaken   bool // the manager has the listen address, or waits for it
+	contactLost bool              // a connection to a manager has failed since the last session message
+	portTaken   bool              // the manager has the listen address, or waits for it
 }
 
 // start starts a membership and makes it the node's current one.
@@ -249,9 +248,9 @@ func (m *membership) connect(ctx context.Context) (*grpc.ClientConn, func(good b
 			return nil, nil, remotes.ErrNone
 		}
 		own, role := m.manager, m.identity.Subject().Role
-		if proven := m.proven; time.Now().Before(proven.until) {
+		if preferred := m.remotes.Preferred(); preferred != nil {
 			m.node.mu.Unlock()
-			return m.connectTo(proven.peer)
+			return m.connectTo(preferred)
 		}
 		if m.skipOwn && len(m.remotes.List()) > 1 {
 			own, m.skipOwn = nil, false
@@ -304,7 +303,7 @@ func (m *membership) connectTo(peer *swarmv1.Peer) (*grpc.ClientConn, func(good 
 		conn.Close()
 		m.remotes.Observe(peer, good)
 		if !good {
-			m.onManagerFailed(peer)
+			m.onManagerFailed()
 		}
 	}, nil
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/agent/lease"
 )
 
@@ -51,7 +52,7 @@ func (n *Node) Leases(ctx context.Context) (*skepv1.LeasesResponse, error) {
 		first.CompareAndSwap(nil, answer)
 		sawOld.CompareAndSwap(false, status.Code(err) == codes.Unimplemented)
 		return err
-	}, func(provenManager) {})
+	}, func(*swarmv1.Peer) {})
 	switch {
 	case first.Load() != nil:
 		return first.Load(), nil

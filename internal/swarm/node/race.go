@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -12,31 +11,19 @@ import (
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
 
-// provenFor is how long new connections go to the manager that has won a race.
-const provenFor = 10 * time.Second
-
-// provenManager is another node's manager through which a call has reached the leader.
-type provenManager struct {
-	peer  *swarmv1.Peer
-	until time.Time
-}
-
 // race makes a call through all managers at once; see [agent.Config].
 func (m *membership) race(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) {
-	m.callAll(ctx, call, func(winner provenManager) {
-		m.node.mu.Lock()
-		defer m.node.mu.Unlock()
-		m.proven = winner
-	})
+	m.callAll(ctx, call, m.remotes.Prefer)
 }
 
-// callAll makes a call through all managers at once, until one has succeeded. It calls onSuccess with that one.
-func (m *membership) callAll(ctx context.Context, call func(context.Context, *grpc.ClientConn) error, onSuccess func(provenManager)) {
+// callAll makes a call through all managers at once, until one has succeeded. It calls onSuccess with that one,
+// or with nil for this node's own manager.
+func (m *membership) callAll(ctx context.Context, call func(context.Context, *grpc.ClientConn) error, onSuccess func(*swarmv1.Peer)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var calls sync.WaitGroup
 	var first sync.Once
-	try := func(conn *grpc.ClientConn, winner provenManager) {
+	try := func(conn *grpc.ClientConn, winner *swarmv1.Peer) {
 		defer conn.Close()
 		if call(ctx, conn) != nil {
 			return
@@ -48,7 +35,7 @@ func (m *membership) callAll(ctx context.Context, call func(context.Context, *gr
 	}
 	if own := m.ownManager(); own != nil {
 		if conn, err := own.Connect(); err == nil {
-			calls.Go(func() { try(conn, provenManager{}) })
+			calls.Go(func() { try(conn, nil) })
 		}
 	}
 	for _, peer := range m.remotes.List() {
@@ -57,7 +44,7 @@ func (m *membership) callAll(ctx context.Context, call func(context.Context, *gr
 		}
 		conn, err := rpc.Dial(peer.GetAddr(), m.identity.ClientTLS(ca.ManagerName), m.node.cfg.DialOptions...)
 		if err == nil {
-			calls.Go(func() { try(conn, provenManager{peer, time.Now().Add(provenFor)}) })
+			calls.Go(func() { try(conn, peer) })
 		}
 	}
 	calls.Wait()
@@ -68,7 +55,7 @@ func (m *membership) callAll(ctx context.Context, call func(context.Context, *gr
 func (n *Node) proveManager(ctx context.Context) {
 	n.mu.Lock()
 	m := n.member
-	picksAtRandom := m != nil && m.remotes != nil && time.Now().After(m.proven.until)
+	picksAtRandom := m != nil && m.remotes != nil && m.remotes.Preferred() == nil
 	n.mu.Unlock()
 	if !picksAtRandom || m.ownManager() != nil {
 		return
@@ -80,12 +67,9 @@ func (n *Node) proveManager(ctx context.Context) {
 }
 
 // onManagerFailed is called when a connection to another node's manager has failed.
-func (m *membership) onManagerFailed(peer *swarmv1.Peer) {
+func (m *membership) onManagerFailed() {
 	m.node.mu.Lock()
 	defer m.node.mu.Unlock()
-	if m.proven.peer.GetAddr() == peer.GetAddr() {
-		m.proven = provenManager{}
-	}
 	if !m.contactLost {
 		m.contactLost = true
 		m.node.changed.Notify()

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/wake"
@@ -20,6 +21,8 @@ const (
 	// minWeight, so that it is tried again after it has recovered.
 	failurePenalty = 8
 	minWeight      = 1.0 / 512
+	// preferFor is how long a manager stays the preferred one.
+	preferFor = 10 * time.Second
 )
 
 // Remotes is the set of known managers. It is safe for concurrent use.
@@ -32,6 +35,8 @@ type Remotes struct {
 type remote struct {
 	peer   *swarmv1.Peer
 	weight float64 // relative probability of selection, in (0, 1]
+	// The preference is part of the entry, so that it ends when the node stops being a manager.
+	preferredUntil time.Time
 }
 
 // New returns a set with the given managers. Peers that a user has configured have an address but no
@@ -65,7 +70,7 @@ func (r *Remotes) Set(peers []*swarmv1.Peer) {
 	r.changed.Notify()
 }
 
-// Observe adjusts a manager's weight after a call. Unknown managers are ignored.
+// Observe adjusts a manager's weight after a call. A failure also ends its preference. Unknown managers are ignored.
 func (r *Remotes) Observe(peer *swarmv1.Peer, good bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -76,7 +81,32 @@ func (r *Remotes) Observe(peer *swarmv1.Peer, good bool) {
 		known.weight = 1
 	default:
 		known.weight = max(known.weight/failurePenalty, minWeight)
+		known.preferredUntil = time.Time{}
 	}
+}
+
+// Prefer makes a manager the only preferred one for a while. With nil or an unknown manager, none is preferred.
+func (r *Remotes) Prefer(peer *swarmv1.Peer) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, known := range r.known {
+		known.preferredUntil = time.Time{}
+	}
+	if known := r.known[key(peer)]; known != nil {
+		known.preferredUntil = time.Now().Add(preferFor)
+	}
+}
+
+// Preferred returns the preferred manager, or nil.
+func (r *Remotes) Preferred() *swarmv1.Peer {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, known := range r.known {
+		if time.Now().Before(known.preferredUntil) {
+			return known.peer
+		}
+	}
+	return nil
 }
 
 // Move replaces the address of a known manager.

@@ -3,6 +3,8 @@ package remotes_test
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -101,5 +103,33 @@ func TestSelect_skipsExcludedManagers(t *testing.T) {
 	r.Remove(peer("b", "b:2377"))
 	if _, err := r.Select("a"); !errors.Is(err, remotes.ErrNone) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestPrefer_lastsWhileTheManagerIsKnownAndAnswers(t *testing.T) {
+	a, b := peer("a", "a:2377"), peer("b", "b:2377")
+	for name, c := range map[string]struct {
+		event func(*remotes.Remotes)
+		want  *swarmv1.Peer
+	}{
+		"it stays in the list":  {func(r *remotes.Remotes) { r.Set([]*swarmv1.Peer{peer("a", "a:2377")}) }, a},
+		"another one fails":     {func(r *remotes.Remotes) { r.Observe(b, false) }, a},
+		"another one wins":      {func(r *remotes.Remotes) { r.Prefer(b) }, b},
+		"the own manager wins":  {func(r *remotes.Remotes) { r.Prefer(nil) }, nil},
+		"it fails":              {func(r *remotes.Remotes) { r.Observe(a, false) }, nil},
+		"it leaves the list":    {func(r *remotes.Remotes) { r.Set([]*swarmv1.Peer{b}) }, nil},
+		"it wins after leaving": {func(r *remotes.Remotes) { r.Remove(a); r.Prefer(a) }, nil},
+		"a minute passes":       {func(*remotes.Remotes) { <-time.After(time.Minute) }, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := remotes.New(a, b)
+				r.Prefer(a)
+				c.event(r)
+				if got := r.Preferred(); got != c.want {
+					t.Errorf("preferred %v, want %v", got, c.want)
+				}
+			})
+		})
 	}
 }
