@@ -1,10 +1,11 @@
 package networkdb
 
 import (
+	"sync"
+
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"sync"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
