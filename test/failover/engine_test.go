@@ -43,6 +43,11 @@ func TestLease_needsNeitherTheEngineNorOtherStacks(t *testing.T) {
 	s.Start("n2", s.Exe)
 	awaitProtection(s, "shop")
 
+	t.Log("the blog fails over, and its former home learns of that")
+	s.Until(dockerOf(s.Lab.Machines()[2]) + " ps -q -f name=blog_db | grep .")
+	s.Run("grep 'hangs on its container' n2.log")
+	s.Until("$SKEP doctor >report; grep 'switched to its standby on n3' report && ! grep 'hangs on its container' report")
+
 	t.Log("the engine of the shop is away for longer than the lease, and skep restarts meanwhile")
 	onHome := dockerOf(s.Lab.Machines()[0])
 	pid := s.Run(onHome + " inspect -f '{{.State.Pid}}' $(" + onHome + " ps -q -f name=shop_db)")

@@ -141,7 +141,7 @@ func (k *Keeper) renew(ctx context.Context) {
 var errStalled = errors.New("the node can serve under none of its leases")
 
 func (k *Keeper) readIfNeeded(ctx context.Context) error {
-	if k.isAllStalled() {
+	if k.letsLeasesExpire() {
 		return errStalled
 	}
 	if k.fences.isSettled() && k.isIdle.Load() {
@@ -229,8 +229,8 @@ func (k *Keeper) report() {
 	f := finding.Finding{Check: finding.Volume, Subject: "lease"}
 	switch {
 	case len(k.stalled) > 0:
-		f.Cause = "A task with an automatic failover does not run, and the node's engine does not answer."
-		f.Remedy = "Start the engine. Unless it is back before the lease has expired, the standby takes over."
+		f.Cause = "A task with an automatic failover does not run, and the node's engine does not answer, or hangs on its container."
+		f.Remedy = "Start or restart the engine. Unless it answers before the lease has expired, the standby takes over."
 	case err != nil:
 		f.Cause = fmt.Sprintf("The node cannot pass the lease of its data on to a task: %v.", err)
 		f.Remedy = "Check its engine. The task is cut off from its clients when the lease ends."

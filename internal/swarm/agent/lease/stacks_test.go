@@ -41,6 +41,7 @@ const (
 	up engineState = iota
 	gone
 	hung
+	stuckOnBlog // it answers all other questions
 )
 
 func held(id string, tasks ...string) *skepv1.Lease {
@@ -114,13 +115,21 @@ func (n *sharedNode) Unfence(ctx context.Context, taskID string) error {
 func (n *sharedNode) Ping(ctx context.Context) error {
 	var state engineState
 	n.locked(func() { state = n.engineIs })
-	if state == up {
+	if state == up || state == stuckOnBlog {
 		return nil
 	}
 	if state == hung {
 		<-ctx.Done()
 	}
 	return errors.New("no answer")
+}
+
+func (n *sharedNode) IsStuck(ctx context.Context, taskID string) (isStuck bool) {
+	n.locked(func() { isStuck = n.engineIs == hung || n.engineIs == stuckOnBlog && taskID == "blog" })
+	if isStuck {
+		<-ctx.Done()
+	}
+	return isStuck
 }
 
 func (n *sharedNode) HasDied(taskID string) (hasDied bool) {
@@ -254,6 +263,8 @@ func TestAbsentEngine_stallsOnlyTheLeasesOfDeadTasks(t *testing.T) {
 		"the engine can replace a task":   {engine: up, dead: []string{"blog", "shop"}},
 		"one container dies":              {engine: gone, dead: []string{"blog"}, stalled: []string{"blog"}},
 		"one dies while the engine hangs": {engine: hung, dead: []string{"blog"}, stalled: []string{"blog"}},
+		"a stuck container runs on":       {engine: stuckOnBlog},
+		"a stuck container has died":      {engine: stuckOnBlog, dead: []string{"blog", "shop"}, stalled: []string{"blog"}},
 		"a replacement cannot start":      {engine: gone, pending: []string{"blog"}, stalled: []string{"blog"}},
 		"the engine stops with all":       {engine: gone, dead: []string{"blog", "shop"}, stalled: []string{"blog", "shop"}, halts: true},
 	} {
@@ -289,4 +300,22 @@ func TestAbsentEngine_stallsOnlyTheLeasesOfDeadTasks(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStalledLease_endsWhenAStandbyHasTakenOver(t *testing.T) {
+	onSharedNode(t, func(t *testing.T, n *sharedNode) {
+		n.locked(func() {
+			n.engineIs = gone
+			n.dead = []string{"blog", "shop"}
+		})
+		<-time.After(shortLease)
+		if stalled := n.Stalled(); len(stalled) != 2 {
+			t.Fatalf("the stalled leases are %v, want both", stalled)
+		}
+		n.locked(func() { n.answer = &skepv1.LeasesResponse{} })
+		<-time.After(2 * shortLease)
+		if stalled := n.Stalled(); len(stalled) > 0 {
+			t.Errorf("the node still reports %v", stalled)
+		}
+	})
 }

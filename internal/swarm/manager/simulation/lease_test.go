@@ -173,6 +173,9 @@ func (e *fencedEngine) IsPending(taskID string) bool {
 	return !e.admitted[taskID] && !slices.Contains(e.Running(), taskID)
 }
 
+// IsStuck is never true: a simulated engine hangs only as a whole.
+func (e *fencedEngine) IsStuck(context.Context, string) bool { return false }
+
 func (e *fencedEngine) RunsTasks() bool { return len(e.Running()) > 0 }
 
 func (e *fencedEngine) Fence(_ context.Context, taskID string, until time.Time) error {

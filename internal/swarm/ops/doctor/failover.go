@@ -64,9 +64,6 @@ func failoverEvent(f *localvolume.Failover) finding.Finding {
 	if f.IsLossless {
 		event.Cause += "No write is missing."
 		event.Remedy = fmt.Sprintf("Check the network of %s.", f.From)
-		if f.Cause == localvolume.NoEngine {
-			event.Remedy = fmt.Sprintf("Check the engine of %s.", f.From)
-		}
 		return event
 	}
 	event.Cause += "What was written from " + utc(f.DataTime) + " until the switch is missing."

@@ -33,6 +33,13 @@ func (e *Executor) HasDied(taskID string) bool { return e.processes.HasDied(task
 // IsPending implements lease.Engine.
 func (e *Executor) IsPending(taskID string) bool { return e.processes.IsPending(taskID) }
 
+// IsStuck implements lease.Engine.
+func (e *Executor) IsStuck(ctx context.Context, taskID string) bool {
+	p, _ := e.processes.Running(taskID)
+	_, err := e.engine.api().ContainerInspect(ctx, p.ContainerID, client.ContainerInspectOptions{})
+	return err != nil && ctx.Err() != nil
+}
+
 // RunsTasks implements lease.Engine.
 func (e *Executor) RunsTasks() bool { return e.processes.IsAnyRunning() }
 

@@ -210,7 +210,7 @@ func nextState(v *store.View, l *localvolume.Lease) localvolume.LeaseState {
 	return l.State
 }
 
-// IsStalled reports whether the home of a lease is up, but cannot serve: a task must be started, and the engine is not there.
+// IsStalled reports whether the home of a lease is up, but cannot serve: a task must be started, and the engine does not answer.
 func IsStalled(v *store.View, l *localvolume.Lease) bool {
 	home := v.Nodes.Get(l.Home.ID)
 	return !tasks.NodeDown(home) && extension.HasStalledLease(home.GetDescription(), l.ID)

@@ -80,6 +80,7 @@ func (s *standbySource) complete(ctx context.Context, stopDeadline time.Time) er
 	switch {
 	case !s.IsFailover():
 		return s.renewStopped(ctx, stopDeadline)
+	case s.Cause == localvolume.NoEngine: // a round would wait for that engine too
 	case s.StopsHome() && s.Engines.Inventories()[s.Home().ID].Answers:
 		s.tryLastRound(ctx, stopDeadline)
 	}
