@@ -110,13 +110,11 @@ test-journeys: setup-journeys build ## containers, services, ports, a Compose fi
 	@$(GOTEST) -count=1 -p 4 -parallel 2 -timeout 20m -run '^$(JOURNEY)' \
 	  $$(grep -rl '^func $(JOURNEY)' ./test | sed 's|/[^/]*$$||' | sort -u)
 
-# With -race, Go 1.26 crashes now and then when two timers of a test in virtual time are due at once.
 # Without GORACE, the race detector would wait a second at the end of each package. Without inlining, the
 # compiler needs half the time.
-RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
-	  GOTOOLCHAIN=$$(GOTOOLCHAIN=go1.27.4 go version >/dev/null 2>&1 && echo go1.27.4 || echo local)
+RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 RACE_FLAGS = -race -gcflags='all=-dwarf=false -l' -gcflags=std=-dwarf=false
-test-race: setup-tests build ## all unit tests, of the benchmarks too, with all cases, under the race detector of Go 1.27
+test-race: setup-tests build ## all unit tests, of the benchmarks too, with all cases, under the race detector
 	@$(RACE) $(GOTEST) $(RACE_FLAGS) -p 3 $$(go list ./internal/swarm/node $(UNIT) | grep -vE '/(simulation|testing/arch)$$')
 	@$(RACE) $(GOTEST)-simulation $(RACE_FLAGS) -short $(SIMULATION)
 

@@ -13,8 +13,8 @@ if [ -z "${DOCKERD:-}" ] && [ "${ENGINE:-system}" != system ]; then
 	export DOCKERD
 fi
 mkdir -p "$root/bin"
-# The race detector needs another toolchain and cgo. These two tools do not, and would be compiled again.
-plain_go() { env -u GOTOOLCHAIN CGO_ENABLED=0 go -C "$root" "$@"; }
+# The race detector needs cgo. These two tools do not, and would be compiled again.
+plain_go() { CGO_ENABLED=0 go -C "$root" "$@"; }
 gotestsum=$(plain_go tool -n gotestsum)
 status=0
 # `make check` runs vet.

@@ -101,7 +101,7 @@ func printFlags(out screen.Screen, title string, flags *pflag.FlagSet) {
 		usage := alone.FlagUsages()
 		start := strings.Index(usage, "--")
 		end := start + strings.Index(usage[start:], "  ")
-		name := usage[:end]
+		name := strings.TrimSuffix(usage[:end], "[=true|false]") // a switch is shown by its name alone
 		if len(name)+2 > flagColumn {
 			fmt.Fprintln(out, name)
 			name = ""

@@ -1,6 +1,6 @@
 module github.com/skep/skep/test/clients
 
-go 1.26.8
+go 1.27.0
 
 require github.com/testcontainers/testcontainers-go v0.45.0
 

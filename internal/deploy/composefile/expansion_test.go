@@ -59,7 +59,7 @@ func TestLoad_refusesFilesThatExpandWithoutLimit(t *testing.T) {
 		"more than 500 services": {"services": {main: "services:\n" + numbered(501, "  s#: {image: a}\n")}},
 		"more than 1000 files":   {"includes": diamonds, "documents": {main: numbered(1001, "---\n"+plain+"\n")}},
 		"include cycle":          {"cycle in an override": {main: "include: [{path: [a, compose.yaml]}]", "a": plain}},
-		"wrong type":             {"panic of the loader": {main: "services: {a: {extends: {file: 1, service: b}}}"}},
+		"must be a string":       {"a number as the file": {main: "services: {a: {extends: {file: 1, service: b}}}"}},
 	} {
 		for name, project := range projects {
 			t.Run(name, func(t *testing.T) { wantError(t, project, want) })

@@ -17,8 +17,7 @@ const linkToRand = "//go:linkname runtime_rand runtime.rand"
 // toolchainEdits change files in GOROOT/src. The functions that they call are in runtime.go.txt.
 var toolchainEdits = []edit{
 	// Maps have the same order in each process. The original rand gets another name.
-	{"runtime/alg.go", "hashkey[i] = uintptr(bootstrapRand())", "hashkey[i] = uintptr(seededMix(uint64(i)))"},
-	{"runtime/alg.go", "key[i] = bootstrapRand()", "key[i] = seededMix(uint64(i))"},
+	{"internal/runtime/maps/runtime.go", "bootstrapRand runtime.bootstrapRand", "bootstrapRand runtime.seededHashKey"},
 	{"runtime/rand.go", "func rand() uint64 {", `func rand() uint64 { return seededHash() }
 
 //go:nosplit
