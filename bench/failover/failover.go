@@ -149,7 +149,7 @@ func (b *bench) bootOnceServed(ctx context.Context, n *labswarm.Node) error {
 	if err := b.Customer.Await(ctx, 1); err != nil {
 		return err
 	}
-	return b.Boot(ctx, n)
+	return n.Boot(ctx)
 }
 
 func (b *bench) drain(ctx context.Context, n *labswarm.Node) error {

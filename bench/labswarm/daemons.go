@@ -2,7 +2,6 @@ package labswarm
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -35,27 +34,20 @@ func (s *Swarm) StartServer(ctx context.Context, on *Node, args ...string) error
 	return err
 }
 
-// DaemonOutput returns all that the daemons have printed since the last StopDaemons, including those that have ended.
-func (s *Swarm) DaemonOutput() string {
-	var all strings.Builder
-	for _, daemon := range s.daemons {
-		all.WriteString(daemon.Output())
-	}
-	return all.String()
-}
-
 // StopDaemons stops skep and all other daemons but the engines, and removes the nodes' state.
-func (s *Swarm) StopDaemons() (err error) {
+func (s *Swarm) StopDaemons() error {
 	var stopping sync.WaitGroup
 	for _, daemon := range s.daemons {
 		stopping.Go(daemon.Stop)
 	}
 	stopping.Wait()
 	s.daemons = nil
-	for _, n := range s.Nodes {
-		err = errors.Join(err, os.RemoveAll(n.StateDir))
-	}
-	return err
+	return OnEach(s.Nodes, func(n *Node) error {
+		if err := n.Daemon.Terminate(); err != nil {
+			return err
+		}
+		return os.RemoveAll(n.StateDir)
+	})
 }
 
 // PID returns the process that serves an API on a unix socket.

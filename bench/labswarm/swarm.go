@@ -1,13 +1,13 @@
-// Package labswarm starts a swarm of real engines for a benchmark.
+// Package labswarm gives a benchmark a swarm of package harness, with clients, images and measurements.
 package labswarm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/bench/process"
 	"github.com/skep/skep/bench/scenario"
 	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/test/harness"
 	"github.com/skep/skep/test/registry"
 )
 
@@ -29,16 +30,14 @@ type Swarm struct {
 	cfg     Config
 	dir     string
 	daemons []*process.Process
+	harness *harness.Swarm
 }
 
-// Node is a machine of a Swarm.
+// Node is a machine of a Swarm. StopDaemons removes its StateDir.
 type Node struct {
-	lab.Machine
-	Engine   *client.Client
-	API      *client.Client // of skep daemon, or Engine in Docker's swarm mode; set by Form
-	StateDir string         // removed by StopDaemons
-
-	skep *process.Process
+	*harness.Node
+	Engine *client.Client
+	API    *client.Client // of skep daemon, or of the engine in Docker's swarm mode; set by Form
 }
 
 // Config configures a Swarm.
@@ -92,12 +91,18 @@ func (s *Swarm) startMachines(ctx context.Context) (err error) {
 	if err := s.Lab.Up(ctx, s.cfg.Managers+s.cfg.Workers); err != nil {
 		return err
 	}
-	for _, m := range s.Lab.Machines() {
-		engine, err := client.New(client.WithHost(m.Host()))
+	if s.harness, err = harness.New(s.Lab, s.env.Skep, s.dir); err != nil {
+		return err
+	}
+	s.harness.AddFlags(s.cfg.DaemonFlags...)
+	s.harness.AddEnv(s.cfg.DaemonEnv...)
+	for _, n := range s.harness.Nodes {
+		n.Daemon.Wrapper = s.env.DaemonWrapper
+		engine, err := client.New(client.WithHost(n.Host()))
 		if err != nil {
 			return err
 		}
-		s.Nodes = append(s.Nodes, &Node{Machine: m, Engine: engine, StateDir: filepath.Join(s.dir, m.Name)})
+		s.Nodes = append(s.Nodes, &Node{Node: n, Engine: engine})
 	}
 	if s.cfg.Registry {
 		s.Registry, err = registry.Start(ctx, s.Lab, "bench")
@@ -109,93 +114,22 @@ func (s *Swarm) startMachines(ctx context.Context) (err error) {
 }
 
 // Form makes a swarm of the machines, with skep or Docker's swarm mode, and waits until all nodes are ready.
-func (s *Swarm) Form(ctx context.Context, swarmMode bool) error {
+func (s *Swarm) Form(ctx context.Context, swarmMode bool) (err error) {
+	members := s.harness
+	if swarmMode {
+		members = s.harness.OfEngines()
+	}
 	for i, n := range s.Nodes {
-		if swarmMode {
-			n.API = n.Engine
-		} else if err := s.startSkep(ctx, n); err != nil {
-			return fmt.Errorf("start skep on %s: %w", n.Name, err)
-		}
-		if err := s.join(ctx, n, i < s.cfg.Managers); err != nil {
-			return fmt.Errorf("add %s to the swarm: %w", n.Name, err)
+		if n.API, err = client.New(client.WithHost(members.Nodes[i].DaemonHost)); err != nil {
+			return err
 		}
 	}
-	if err := scenario.Retry(ctx, s.checkReady); err != nil || s.Registry == nil {
+	availability := cmp.Or(s.cfg.Availability, swarm.NodeAvailabilityActive)
+	err = members.Form(ctx, s.cfg.Managers, "--availability", string(availability))
+	if err != nil || s.Registry == nil {
 		return err
 	}
-	_, err := s.Docker(ctx, "login", "--username", registry.User, "--password", s.Registry.Password(), registry.Host)
-	return err
-}
-
-func (s *Swarm) startSkep(ctx context.Context, n *Node) error {
-	host := "unix://" + n.StateDir + ".sock"
-	args := append([]string{"daemon", "-H", host, "--state-dir", n.StateDir}, s.cfg.DaemonFlags...)
-	argv := slices.Concat(s.env.DaemonWrapper, []string{s.env.Skep}, args)
-	daemon, err := s.StartDaemon(n.Name, argv[0], argv[1:]...)
-	if err != nil {
-		return err
-	}
-	n.skep = daemon
-	if n.API, err = client.New(client.WithHost(host)); err != nil {
-		return err
-	}
-	return daemon.Await(ctx, func(ctx context.Context) error {
-		_, err := n.API.Ping(ctx, client.PingOptions{})
-		return err
-	})
-}
-
-// RestartSkep stops the skep of a node, starts it again, and waits until it answers.
-func (s *Swarm) RestartSkep(ctx context.Context, n *Node) error {
-	n.skep.Stop()
-	return s.startSkep(ctx, n)
-}
-
-// Boot starts a machine that has lost its power. Its engine and skep start together, as under systemd, because an engine
-// waits for the driver of its networks.
-func (s *Swarm) Boot(ctx context.Context, n *Node) error {
-	if err := s.Lab.Boot(ctx, n.Name); err != nil {
-		return err
-	}
-	engine := make(chan error)
-	go func() { engine <- s.Lab.Start(ctx, n.Name) }()
-	err := s.RestartSkep(ctx, n)
-	return errors.Join(err, <-engine)
-}
-
-// Skep returns the node's latest skep daemon, or rather its proxy outside the machine. PID finds the daemon itself.
-func (n *Node) Skep() *process.Process { return n.skep }
-
-// join adds a node to the swarm. The first node creates the swarm.
-func (s *Swarm) join(ctx context.Context, n *Node, asManager bool) error {
-	const listen = "0.0.0.0:2377"
-	first := s.Nodes[0]
-	if n == first {
-		_, err := n.API.SwarmInit(ctx, client.SwarmInitOptions{
-			ListenAddr: listen, AdvertiseAddr: n.Addr.String(), Availability: s.cfg.Availability,
-		})
-		return err
-	}
-	inspected, err := first.API.SwarmInspect(ctx, client.SwarmInspectOptions{})
-	if err != nil {
-		return err
-	}
-	token := inspected.Swarm.JoinTokens.Worker
-	if asManager {
-		token = inspected.Swarm.JoinTokens.Manager
-	}
-	_, err = n.API.SwarmJoin(ctx, client.SwarmJoinOptions{
-		ListenAddr: listen, AdvertiseAddr: n.Addr.String(), RemoteAddrs: []string{first.At(2377).String()}, JoinToken: token,
-	})
-	return err
-}
-
-func (s *Swarm) checkReady(ctx context.Context) error {
-	list, err := s.Manager().NodeList(ctx, client.NodeListOptions{})
-	ready := slices.DeleteFunc(list.Items, func(n swarm.Node) bool { return n.Status.State != swarm.NodeStateReady })
-	if err == nil && len(ready) < len(s.Nodes) {
-		return fmt.Errorf("%d of %d nodes are ready", len(ready), len(s.Nodes))
-	}
+	_, err = s.Docker(ctx, "login", "--username", registry.User, "--password", s.Registry.Password(), registry.Host)
 	return err
 }
 

@@ -54,7 +54,7 @@ func newShownEngine(tasks *sim.Executor, name string, containers int) *shownEngi
 
 // engineAPI makes the engine available to the managers.
 func (e *shownEngine) engineAPI() node.EngineAPI {
-	return node.EngineAPI{Access: "full", Multiplexes: true, Serve: func(ctx context.Context, managers net.Listener) {
+	return node.EngineAPI{Access: "full", Serve: func(ctx context.Context, managers net.Listener) {
 		server := dockerapi.NewServer(taskfilter.Wrap(e.api), slog.New(slog.DiscardHandler))
 		server.Multiplexes, server.Grace = true, 0
 		_ = server.Serve(ctx, managers) // the listener fails only when the node stops

@@ -122,7 +122,7 @@ func (b *bench) boot(ctx context.Context, n *labswarm.Node) error {
 	if err := b.onDisk(ctx, n, mountDisk); err != nil {
 		return err
 	}
-	return b.Boot(ctx, n)
+	return n.Boot(ctx)
 }
 
 func (b *bench) node(name string) (*labswarm.Node, error) {

@@ -112,7 +112,7 @@ func (db *database) scripted(script string) tool {
 
 // restartedRound restarts the home's skep, and makes a round.
 func (db *database) restartedRound(ctx context.Context) (round, error) {
-	if err := db.swarm.RestartSkep(ctx, db.home); err != nil {
+	if err := db.home.Start(ctx); err != nil {
 		return round{}, fmt.Errorf("restart skep: %w", err)
 	}
 	if err := db.swarm.RetryDocker(ctx, "top", "db.1"); err != nil { // until the leader reaches the home

@@ -14,9 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/test/programs"
+	"github.com/skep/skep/test/harness"
 	"github.com/skep/skep/test/users/usertest"
 )
 
@@ -29,14 +28,6 @@ const (
 	// foreignMarker is in the environments, commands and contents of the stack bank, and ownMarker in those of shop.
 	foreignMarker, ownMarker = "marker-of-bank", "marker-of-shop"
 )
-
-// TestMain configures skep to start services from images that are in no registry.
-func TestMain(m *testing.M) {
-	if err := os.Setenv("DOCKER_SERVICE_PREFER_OFFLINE_IMAGE", "1"); err != nil {
-		panic(err)
-	}
-	os.Exit(m.Run())
-}
 
 // TestAccess shares one swarm among its steps.
 func TestAccess(t *testing.T) {
@@ -54,9 +45,8 @@ func TestAccess(t *testing.T) {
 
 // swarm is the manager n1 and the worker n2, with the stacks shop and bank.
 type swarm struct {
-	lab   *lab.Lab
+	*harness.Swarm
 	admin usertest.Admin
-	dir   string // its path is short enough for unix sockets
 	// machineDir stands for the files of a machine in requests for bind mounts.
 	machineDir string
 	// deployer and viewer have the stack shop. auditor is a viewer of all stacks.
@@ -70,24 +60,12 @@ type user struct {
 
 func newSwarm(t *testing.T) *swarm {
 	t.Helper()
-	labtest.Skip(t)
-	clis := labtest.CLIs()
-	if len(clis) == 0 {
-		t.Fatal("there is no docker command line in PATH")
-	}
-	s := &swarm{lab: labtest.Up(t, lab.Config{
-		Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, image)}, DockerdFlags: labtest.NoFirewall(),
-	}, 2)}
-	s.dir, s.machineDir = filepath.Join(s.lab.Dir(), "skep"), filepath.Join(s.lab.Dir(), "skep", "machine")
-	must(t, os.MkdirAll(s.machineDir, 0o700))
-	s.admin = usertest.Admin{Lab: s.lab, Exe: labtest.Binary(t), CLI: clis[0]}
-	n1, n2 := s.lab.Machines()[0], s.lab.Machines()[1]
-	s.admin.Host = s.startDaemon(t, n1)
-	worker := s.startDaemon(t, n2)
-	s.docker(t, "swarm init --advertise-addr "+n1.Addr.String())
-	_, err := s.admin.CLI.Output(worker, s.dir, "swarm", "join", "--advertise-addr", n2.Addr.String(),
-		"--token", s.docker(t, "swarm join-token -q worker"), n1.Addr.String())
-	must(t, err)
+	s := &swarm{Swarm: harness.Machines(t, harness.TinyLab(t, image), 2)}
+	s.machineDir = filepath.Join(s.Dir, "machine")
+	must(t, os.Mkdir(s.machineDir, 0o700))
+	s.AddFlags(usertest.ListenFlag)
+	must(t, s.Form(t.Context(), 1))
+	s.admin = usertest.Admin{Lab: s.Lab, Exe: s.Exe, CLI: s.CLI, Host: s.Manager.DaemonHost}
 
 	add := func(name, role string, grant ...string) user {
 		return user{s.admin.Add(t, name, append(grant, "--role", role)...), role}
@@ -95,25 +73,6 @@ func newSwarm(t *testing.T) *swarm {
 	s.deployer = add("ci", "deployer", "--stack", "shop", "--network", "proxy", "--ports", "8000-8099")
 	s.viewer, s.auditor = add("dev", "viewer", "--stack", "shop"), add("auditor", "viewer")
 	return s
-}
-
-// startDaemon returns the address of the daemon's socket.
-func (s *swarm) startDaemon(t *testing.T, m lab.Machine) string {
-	t.Helper()
-	base := filepath.Join(s.dir, m.Name)
-	host := "unix://" + base + ".sock"
-	daemon := &labtest.Process{Lab: s.lab, In: m.Name, Exe: s.admin.Exe, Log: base + ".log", Args: []string{
-		"daemon", "--state-dir", base, "-H", host, usertest.ListenFlag,
-	}}
-	t.Cleanup(func() {
-		daemon.Stop(t)
-		if t.Failed() {
-			t.Logf("last log lines of %s:\n%s", m.Name, daemon.Tail(2000))
-		}
-	})
-	daemon.Start(t)
-	eventually(t, func() error { return labtest.Get(host, "/_ping", nil) })
-	return host
 }
 
 // populate creates, as an admin, the objects that the users ask for.
@@ -154,9 +113,7 @@ func (s *swarm) populate(t *testing.T) {
 // docker runs a docker command as an admin. Its arguments have no spaces.
 func (s *swarm) docker(t *testing.T, command string) string {
 	t.Helper()
-	out, err := s.admin.CLI.Output(s.admin.Host, s.dir, strings.Fields(command)...)
-	must(t, err)
-	return out
+	return s.Docker(t, strings.Fields(command)...)
 }
 
 // object is what the tests need of any object of the API.

@@ -115,10 +115,10 @@ func (s *swarm) showFailure(t *testing.T) {
 		return
 	}
 	for _, args := range [][]string{{"node", "ls"}, {"stack", "ps", "--no-trunc", "shop"}} {
-		out, err := s.cli.Output(s.manager().api, s.lab.Dir(), args...)
+		out, err := s.CLI.Output(s.manager().DaemonHost, s.Lab.Dir(), args...)
 		t.Logf("docker %v: %v\n%s", args, err, out)
 	}
-	t.Logf("the lab is in %s", s.lab.Dir())
+	t.Logf("the lab is in %s", s.Lab.Dir())
 	interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	_ = backoff.Sleep(interrupted, *keep) // either way the lab is removed next

@@ -94,7 +94,7 @@ func requestFrom(ctx context.Context, from string, through *machine, port uint16
 		return nil, err
 	}
 	dial := func(context.Context, string, string) (net.Conn, error) {
-		return through.lab.DialFrom(ctx, from, netip.AddrPortFrom(through.address(), port))
+		return through.Daemon.Lab.DialFrom(ctx, from, netip.AddrPortFrom(through.address(), port))
 	}
 	resp, err := (&http.Transport{DisableKeepAlives: true, DialContext: dial}).RoundTrip(req)
 	if err != nil {

@@ -26,7 +26,7 @@ type report struct{ Findings, Notes []finding.Finding }
 func (s *swarm) doctor(ctx context.Context, m *machine) (r report, err error) {
 	ctx, cancel := context.WithTimeout(ctx, namingLimit)
 	defer cancel()
-	out, failed := exec.CommandContext(ctx, s.exe, "doctor", "--json", "--host", m.api).Output()
+	out, failed := exec.CommandContext(ctx, s.Exe, "doctor", "--json", "--host", m.DaemonHost).Output()
 	if err := json.Unmarshal(out, &r); err != nil {
 		return r, fmt.Errorf("skep doctor on %s: %w", m.Name, errors.Join(failed, err))
 	}

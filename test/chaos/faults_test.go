@@ -61,8 +61,8 @@ func faultKinds() []faultKind {
 }
 
 func (f fault) cutPower() (end func()) {
-	must(f.t, f.swarm.lab.Crash(f.t.Context(), f.on.Name))
-	<-f.on.daemon.Done()
+	must(f.t, f.swarm.Lab.Crash(f.t.Context(), f.on.Name))
+	<-f.on.Daemon.Done()
 	return func() { f.swarm.boot(f.t, f.random, f.on) }
 }
 
@@ -83,8 +83,8 @@ func (s *swarm) boot(t *testing.T, random *rand.Rand, machines ...*machine) {
 }
 
 func (f fault) pullCable() (end func()) {
-	must(f.t, f.swarm.lab.Cut(f.t.Context(), f.on.Name))
-	return func() { must(f.t, f.swarm.lab.Reconnect(f.t.Context(), f.on.Name)) }
+	must(f.t, f.swarm.Lab.Cut(f.t.Context(), f.on.Name))
+	return func() { must(f.t, f.swarm.Lab.Reconnect(f.t.Context(), f.on.Name)) }
 }
 
 func (f fault) partition() (end func()) { return f.on.drop(f.t, "ip saddr "+f.peer.address().String()) }
@@ -111,24 +111,24 @@ func (f fault) freezeDaemon() (end func()) {
 	must(f.t, syscall.Kill(pid, syscall.SIGSTOP))
 	return func() {
 		must(f.t, syscall.Kill(pid, syscall.SIGCONT))
-		f.on.daemon.Signal(f.t, syscall.SIGCONT) // its proxy outside the machine may have stopped with it
+		f.on.Daemon.Signal(f.t, syscall.SIGCONT) // its proxy outside the machine may have stopped with it
 	}
 }
 
 func (f fault) killDaemon() (end func()) {
 	must(f.t, syscall.Kill(f.on.pid(f.t), syscall.SIGKILL))
-	<-f.on.daemon.Done()
+	<-f.on.Daemon.Done()
 	return func() { f.swarm.restartDaemon(f.t, f.on) }
 }
 
 func (f fault) freezeEngine() (end func()) {
-	must(f.t, f.swarm.lab.Pause(f.t.Context(), f.on.Name))
-	return func() { must(f.t, f.swarm.lab.Unpause(f.t.Context(), f.on.Name)) }
+	must(f.t, f.swarm.Lab.Pause(f.t.Context(), f.on.Name))
+	return func() { must(f.t, f.swarm.Lab.Unpause(f.t.Context(), f.on.Name)) }
 }
 
 func (f fault) killEngine() (end func()) {
-	must(f.t, f.swarm.lab.Kill(f.t.Context(), f.on.Name))
-	return func() { must(f.t, f.swarm.lab.Start(f.t.Context(), f.on.Name)) }
+	must(f.t, f.swarm.Lab.Kill(f.t.Context(), f.on.Name))
+	return func() { must(f.t, f.swarm.Lab.Start(f.t.Context(), f.on.Name)) }
 }
 
 // reloadFirewall removes skep's tables, except the one that the kernel lets only skep change.
@@ -140,7 +140,7 @@ func (f fault) reloadFirewall() (end func()) {
 // flushFirewall removes the engine's rules, too. Only its restart brings them back, as skep doctor says.
 func (f fault) flushFirewall() (end func()) {
 	f.on.shell(f.t, "nft flush ruleset")
-	return func() { must(f.t, f.swarm.lab.Upgrade(f.t.Context(), f.on.Name)) }
+	return func() { must(f.t, f.swarm.Lab.Upgrade(f.t.Context(), f.on.Name)) }
 }
 
 // blackout cuts the power of all machines, and boots them in a random order.
@@ -150,9 +150,9 @@ func (s *swarm) blackout(t *testing.T, random *rand.Rand) {
 	for _, m := range s.machines {
 		names = append(names, m.Name)
 	}
-	must(t, s.lab.Crash(t.Context(), names...))
+	must(t, s.Lab.Crash(t.Context(), names...))
 	for _, m := range s.machines {
-		<-m.daemon.Done()
+		<-m.Daemon.Done()
 	}
 	s.boot(t, random, shuffled(random, s.machines)...)
 }
@@ -161,7 +161,7 @@ func (s *swarm) blackout(t *testing.T, random *rand.Rand) {
 func (s *swarm) renumber(t *testing.T, random *rand.Rand) {
 	t.Log("fault: new addresses on all machines")
 	manager := oneOf(random, s.withRole(true)...)
-	args := []string{"reconnect", "--host", manager.api}
+	args := []string{"reconnect", "--host", manager.DaemonHost}
 	for _, m := range s.machines {
 		m.setAddress(t, m.otherAddress(), oneOf(random, 0, time.Second))
 		if m != manager {
@@ -169,7 +169,7 @@ func (s *swarm) renumber(t *testing.T, random *rand.Rand) {
 		}
 	}
 	began := time.Now()
-	if out, err := exec.CommandContext(t.Context(), s.exe, args...).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), s.Exe, args...).CombinedOutput(); err != nil {
 		t.Fatalf("skep %v: %v: %s", args, err, out)
 	}
 	t.Logf("skep reconnect on %s succeeds after %.1f s", manager.Name, time.Since(began).Seconds())

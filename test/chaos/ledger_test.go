@@ -113,7 +113,7 @@ func (s *swarm) checkLedger(t *testing.T) error {
 // protectedLedger returns the ledger's volume, or an error if that would not fail over.
 func (s *swarm) protectedLedger() (*volumestatus.Volume, error) {
 	var volumes []*volumestatus.Volume
-	if err := labtest.Get(s.manager().api, volumestatus.Path+"?size=false", &volumes); err != nil {
+	if err := labtest.Get(s.manager().DaemonHost, volumestatus.Path+"?size=false", &volumes); err != nil {
 		return nil, err
 	}
 	for _, v := range volumes {
@@ -154,7 +154,7 @@ func (s *swarm) removeGivenUp(t *testing.T, r report) error {
 			continue
 		}
 		t.Logf("operation: delete %s", name)
-		if _, err := s.cli.Output(s.manager().api, s.lab.Dir(), "volume", "rm", name); err != nil {
+		if _, err := s.CLI.Output(s.manager().DaemonHost, s.Lab.Dir(), "volume", "rm", name); err != nil {
 			return err
 		}
 	}

@@ -14,38 +14,25 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/harness"
 )
 
 // machine is a node of the swarm. Its method Host returns the address of the engine.
 type machine struct {
-	lab.Machine
-	lab    *lab.Lab
-	daemon *labtest.Process
-	api    string // the daemon's address, in the form of DOCKER_HOST
-	disk   string // a small file system with skep's state
+	*harness.Node
+	disk string // a small file system with skep's state
 	// current is its address now. Machine.Addr is the one that it boots with.
 	current atomic.Pointer[netip.Addr]
 	// manager is its role as the test has set it.
 	manager bool
 }
 
-// newMachine prepares a machine of a lab that is up. disks has a mounted directory for it.
-func newMachine(t *testing.T, l *lab.Lab, of lab.Machine, exe, disks string) *machine {
-	base := filepath.Join(l.Dir(), "skep-"+of.Name)
-	m := &machine{Machine: of, lab: l, api: "unix://" + base + ".sock", disk: filepath.Join(disks, of.Name)}
-	m.current.Store(&of.Addr)
-	m.daemon = &labtest.Process{
-		Lab: l, In: m.Name, Exe: exe, Log: base + ".log",
-		Args: []string{"daemon", "--state-dir", filepath.Join(m.disk, "state"), "-H", m.api},
-	}
-	t.Cleanup(func() {
-		m.daemon.Stop(t)
-		if t.Failed() {
-			t.Logf("last log lines of %s:\n%s", m.Name, m.daemon.Tail(4000))
-		}
-	})
+// newMachine puts the state of a node into its directory in disks.
+func newMachine(n *harness.Node, disks string) *machine {
+	m := &machine{Node: n, disk: filepath.Join(disks, n.Name)}
+	m.UseStateDir(filepath.Join(m.disk, "state"))
+	m.current.Store(&n.Addr)
 	return m
 }
 
@@ -67,7 +54,7 @@ func (m *machine) address() netip.Addr { return *m.current.Load() }
 // shell runs a script in the machine.
 func (m *machine) shell(t *testing.T, script string) {
 	t.Helper()
-	out, err := m.lab.Command(t.Context(), m.Name, "sh", "-ec", script).CombinedOutput()
+	out, err := m.Daemon.Lab.Command(t.Context(), m.Name, "sh", "-ec", script).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s on %s: %v\n%s", script, m.Name, err, out)
 	}
@@ -123,7 +110,7 @@ func (m *machine) fillDisk(t *testing.T) (end func()) {
 // pid returns the process ID of the running daemon.
 func (m *machine) pid(t *testing.T) int {
 	t.Helper()
-	pid, err := labtest.ServerOf(strings.TrimPrefix(m.api, "unix://"))
+	pid, err := labtest.ServerOf(strings.TrimPrefix(m.DaemonHost, "unix://"))
 	must(t, err)
 	return pid
 }
@@ -142,19 +129,19 @@ func (o bootOrder) String() string {
 // need skep and the other machines.
 func (m *machine) boot(t *testing.T, order bootOrder) <-chan error {
 	t.Helper()
-	must(t, m.lab.Boot(t.Context(), m.Name))
+	must(t, m.Daemon.Lab.Boot(t.Context(), m.Name))
 	if m.address() != m.Addr {
 		m.setAddress(t, m.address(), 0)
 	}
 	if order < 0 {
-		m.daemon.Start(t)
+		m.Daemon.Start(t)
 		time.Sleep(-time.Duration(order))
 	}
 	started := make(chan error, 1)
-	go func() { started <- m.lab.Start(t.Context(), m.Name) }()
+	go func() { started <- m.Daemon.Lab.Start(t.Context(), m.Name) }()
 	if order >= 0 {
 		time.Sleep(time.Duration(order))
-		m.daemon.Start(t)
+		m.Daemon.Start(t)
 	}
 	return started
 }

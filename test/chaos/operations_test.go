@@ -59,7 +59,7 @@ func (s *swarm) rotateCA(t *testing.T, _ *rand.Rand) (undo func()) {
 func (s *swarm) upgradeEngine(t *testing.T, random *rand.Rand) (undo func()) {
 	m := oneOf(random, s.machines...)
 	t.Logf("operation: upgrade the engine of %s", m.Name)
-	must(t, s.lab.Upgrade(t.Context(), m.Name))
+	must(t, s.Lab.Upgrade(t.Context(), m.Name))
 	return nil
 }
 
@@ -68,7 +68,7 @@ func (s *swarm) upgrade(t *testing.T, random *rand.Rand) {
 	s.updateService(t, random)
 	for _, m := range shuffled(random, s.machines) {
 		t.Logf("operation: upgrade skep on %s", m.Name)
-		m.daemon.Exe = s.exe
+		m.Daemon.Exe = s.Exe
 		s.restartDaemon(t, m)
 		s.awaitNodes(t)
 		time.Sleep(oneOf(random, 0, time.Second))

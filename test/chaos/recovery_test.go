@@ -64,7 +64,7 @@ func (s *swarm) awaitNodes(t *testing.T) {
 // checkNodes checks that each machine is one ready node with its role and address, and no rotation goes on.
 func (s *swarm) checkNodes(context.Context) error {
 	var nodes []api.Node
-	if err := labtest.Get(s.manager().api, "/nodes", &nodes); err != nil {
+	if err := labtest.Get(s.manager().DaemonHost, "/nodes", &nodes); err != nil {
 		return err
 	}
 	var got, want []string
@@ -79,7 +79,7 @@ func (s *swarm) checkNodes(context.Context) error {
 		return err
 	}
 	var cluster api.Swarm
-	err := labtest.Get(s.manager().api, "/swarm", &cluster)
+	err := labtest.Get(s.manager().DaemonHost, "/swarm", &cluster)
 	if cluster.RootRotationInProgress {
 		return fmt.Errorf("the rotation of the CA goes on")
 	}
@@ -90,13 +90,13 @@ func (s *swarm) checkNodes(context.Context) error {
 func (s *swarm) checkServices(context.Context) error {
 	for name, replicas := range map[string]int{"shop_web": 3, "shop_db": 1, "shop_agent": machines} {
 		var service api.Service
-		if err := labtest.Get(s.manager().api, "/services/"+name, &service); err != nil {
+		if err := labtest.Get(s.manager().DaemonHost, "/services/"+name, &service); err != nil {
 			return err
 		}
 		if u := service.UpdateStatus; u != nil && u.State == api.UpdateStateUpdating {
 			return fmt.Errorf("the update of %s goes on", name)
 		}
-		tasks, err := labtest.Tasks(s.manager().api, name)
+		tasks, err := labtest.Tasks(s.manager().DaemonHost, name)
 		if err != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func (s *swarm) checkServices(context.Context) error {
 func (s *swarm) checkJob(context.Context) error {
 	minute := time.Now().Truncate(time.Minute)
 	var tasks []api.Task
-	if err := labtest.Get(s.manager().api, "/tasks?"+labtest.Filters("service=shop_job"), &tasks); err != nil {
+	if err := labtest.Get(s.manager().DaemonHost, "/tasks?"+labtest.Filters("service=shop_job"), &tasks); err != nil {
 		return err
 	}
 	complete := minute.Before(s.deployed) // not due yet
@@ -130,12 +130,12 @@ func (s *swarm) checkJob(context.Context) error {
 // checkContainers checks that the engines run the tasks and the solos, and have no other containers than those
 // and the tasks' history.
 func (s *swarm) checkContainers(context.Context) error {
-	tasks, err := labtest.Tasks(s.manager().api, "shop_web", "shop_db", "shop_agent", ledgerService)
+	tasks, err := labtest.Tasks(s.manager().DaemonHost, "shop_web", "shop_db", "shop_agent", ledgerService)
 	if err != nil {
 		return err
 	}
 	var history []api.Task
-	if err := labtest.Get(s.manager().api, "/tasks", &history); err != nil {
+	if err := labtest.Get(s.manager().DaemonHost, "/tasks", &history); err != nil {
 		return err
 	}
 	var got []string

@@ -14,6 +14,7 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/harness"
 	"github.com/skep/skep/test/programs"
 )
 
@@ -27,9 +28,7 @@ const (
 
 // swarm is the machines with their stack.
 type swarm struct {
-	lab      *lab.Lab
-	exe      string // the skep under test
-	cli      labtest.CLI
+	*harness.Swarm
 	machines []*machine
 	journal  string // see testdata/app
 	// unlockKey is empty unless managers are locked after a restart.
@@ -46,23 +45,17 @@ type swarm struct {
 // newSwarm starts a swarm of the last release. Only upgrade brings in the skep under test.
 func newSwarm(t *testing.T) *swarm {
 	labtest.Skip(t)
-	clis := labtest.CLIs()
-	if len(clis) == 0 {
-		t.Fatal("there is no docker command line in PATH")
-	}
-	s := &swarm{exe: labtest.Binary(t), cli: clis[0], journal: t.TempDir(), runs: map[uint64]bool{}}
-	t.Setenv("DOCKER_SERVICE_PREFER_OFFLINE_IMAGE", "1")
+	s := &swarm{journal: t.TempDir(), runs: map[uint64]bool{}}
 	t.Setenv("JOURNAL", s.journal)
-	released, disks := lastRelease(t), mountDisks(t, machines)
-	s.lab = labtest.Up(t, lab.Config{Exe: programs.LabHelper(t), Images: []string{buildImage(t)}}, machines)
-	for i, of := range s.lab.Machines() {
-		m := newMachine(t, s.lab, of, released, disks)
+	disks := mountDisks(t, machines)
+	s.Swarm = harness.Machines(t, lab.Config{Images: []string{buildImage(t)}}, machines)
+	s.UseProgram(lastRelease(t))
+	for i, n := range s.Nodes {
+		m := newMachine(n, disks)
 		m.manager = i < managers
 		s.machines = append(s.machines, m)
-		m.daemon.Start(t)
-		s.awaitDaemon(t, m)
-		s.join(t, m)
 	}
+	must(t, s.Form(t.Context(), managers))
 	return s
 }
 
@@ -87,20 +80,6 @@ func buildImage(t *testing.T) string {
 	return labtest.ImageTar(t, image, files)
 }
 
-func (s *swarm) join(t *testing.T, m *machine) {
-	first := s.machines[0]
-	if m == first {
-		s.dockerAt(t, m, "swarm", "init", "--advertise-addr", m.Addr.String())
-		return
-	}
-	role := "worker"
-	if m.manager {
-		role = "manager"
-	}
-	token := s.dockerAt(t, first, "swarm", "join-token", "-q", role)
-	s.dockerAt(t, m, "swarm", "join", "--token", token, first.Addr.String()+":2377")
-}
-
 // deploy starts the stack, and a container with --restart always on a manager and on a worker.
 func (s *swarm) deploy(t *testing.T) {
 	s.deployed = time.Now()
@@ -121,11 +100,11 @@ func (s *swarm) awaitDaemon(t *testing.T, m *machine) {
 	var info struct {
 		Swarm struct{ LocalNodeState string }
 	}
-	labtest.Eventually(t, waitLimit, func() error { return labtest.Get(m.api, "/info", &info) })
+	labtest.Eventually(t, waitLimit, func() error { return labtest.Get(m.DaemonHost, "/info", &info) })
 	if info.Swarm.LocalNodeState != "locked" {
 		return
 	}
-	unlock := s.cli.Command(t.Context(), m.api, s.lab.Dir(), "swarm", "unlock")
+	unlock := s.CLI.Command(t.Context(), m.DaemonHost, s.Lab.Dir(), "swarm", "unlock")
 	unlock.Stdin = strings.NewReader(s.unlockKey + "\n")
 	if out, err := unlock.CombinedOutput(); err != nil {
 		t.Fatalf("unlock %s: %v\n%s", m.Name, err, out)
@@ -135,8 +114,8 @@ func (s *swarm) awaitDaemon(t *testing.T, m *machine) {
 // restartDaemon stops and starts skep, as a service manager does.
 func (s *swarm) restartDaemon(t *testing.T, m *machine) {
 	t.Helper()
-	m.daemon.Stop(t)
-	m.daemon.Start(t)
+	m.Daemon.Stop(t)
+	m.Daemon.Start(t)
 	s.awaitDaemon(t, m)
 }
 
@@ -151,7 +130,7 @@ func (s *swarm) manager() *machine { return s.withRole(true)[0] }
 func (s *swarm) docker(t *testing.T, args ...string) (out string) {
 	t.Helper()
 	labtest.Eventually(t, recoveryLimit, func() (err error) {
-		out, err = s.cli.Output(s.manager().api, s.lab.Dir(), args...)
+		out, err = s.CLI.Output(s.manager().DaemonHost, s.Lab.Dir(), args...)
 		return err
 	})
 	return out
@@ -160,7 +139,5 @@ func (s *swarm) docker(t *testing.T, args ...string) (out string) {
 // dockerAt runs a command once.
 func (s *swarm) dockerAt(t *testing.T, m *machine, args ...string) string {
 	t.Helper()
-	out, err := s.cli.Output(m.api, s.lab.Dir(), args...)
-	must(t, err)
-	return out
+	return s.DockerAt(t, m.DaemonHost, args...)
 }

@@ -52,6 +52,10 @@ func run(args []string) error {
 		return err
 	}
 	runtime.LockOSThread() // the restrictions apply only to this thread, which execve(2) keeps
+	// A lab kills a program by killing its parent. It has asked for that signal too, but maybe for another thread.
+	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
+		return fmt.Errorf("tie the program to its parent: %w", err)
+	}
 	if err := dropCapabilities(p.Capabilities); err != nil {
 		return err
 	}

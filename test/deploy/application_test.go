@@ -38,7 +38,7 @@ type shop struct{ *project }
 func testApplication(t *testing.T, s *swarm) {
 	p := shop{s.copyProject(t, "shop", "shop")}
 	p.env = []string{"POSTGRES_DIR=" + programs.PostgresDir(t)}
-	must(t, s.lab.Load(t.Context(), labtest.ImageTar(t, "postgres:debian", programs.PostgresFiles(t)), "n1", "n2"))
+	must(t, s.Lab.Load(t.Context(), labtest.ImageTar(t, "postgres:debian", programs.PostgresFiles(t)), "n1", "n2"))
 
 	step(t, "it comes up in order", p.testFirstDeploy)
 	step(t, "a port with an address is open only there", p.testBoundPort)
@@ -57,7 +57,7 @@ func (p shop) testFirstDeploy(t *testing.T) {
 		t.Error("the output has the data of a secret")
 	}
 	// The command has waited for the services, so the first request must succeed.
-	for _, m := range p.lab.Machines() {
+	for _, m := range p.Lab.Machines() {
 		must(t, p.request(t.Context(), m, proxyPort))
 	}
 	p.wantAfter(t, "shop_migrate", "shop_db", moby.TaskStateRunning)
@@ -91,9 +91,9 @@ func (p shop) wantAfter(t *testing.T, service, dependency string, state moby.Tas
 
 func (p shop) testBoundPort(t *testing.T) {
 	tiny, url := programs.Tiny(t), fmt.Sprintf("http://127.0.0.1:%d/", cachePort)
-	for _, m := range p.lab.Machines() {
+	for _, m := range p.Lab.Machines() {
 		eventually(t, func() error {
-			out, err := p.lab.Command(t.Context(), m.Name, tiny, "get", url).CombinedOutput()
+			out, err := p.Lab.Command(t.Context(), m.Name, tiny, "get", url).CombinedOutput()
 			return errors.Join(err, contains(string(out), "hello from"))
 		})
 		if p.request(t.Context(), m, cachePort) == nil {
@@ -149,7 +149,7 @@ func (p shop) testRollback(t *testing.T) {
 func (p *project) withRequests(t *testing.T, port uint16, do func()) {
 	t.Helper()
 	var client sync.WaitGroup
-	stop, machines, sent := make(chan struct{}), p.lab.Machines(), 0
+	stop, machines, sent := make(chan struct{}), p.Lab.Machines(), 0
 	client.Go(func() {
 		for {
 			select {

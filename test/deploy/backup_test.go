@@ -14,7 +14,7 @@ func testBackupOfStack(t *testing.T, s *swarm) {
 	p.write(t, "compose.yaml", `services: {app: {image: "tiny:1", deploy: {replicas: 0}}}`)
 	p.deploy(t, succeeded)
 	backup := func(file string) (string, error) {
-		out, err := p.command(t, p.exe, "backup", "--state-dir", filepath.Join(s.home, "n1"), file).CombinedOutput()
+		out, err := p.command(t, p.Exe, "backup", "--state-dir", filepath.Join(s.Dir, "n1"), file).CombinedOutput()
 		return string(out), err
 	}
 	out, err := backup("swarm.backup")

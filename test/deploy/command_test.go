@@ -29,14 +29,14 @@ services:
 
 func testInterruption(t *testing.T, s *swarm) {
 	p := s.newProject(t, "gated")
-	gate := filepath.Join(s.home, "gate")
+	gate := filepath.Join(s.Dir, "gate")
 	must(t, os.Mkdir(gate, 0o755))
 	p.write(t, "compose.yaml", fmt.Sprintf(gatedFile, gate))
 	must(t, os.Mkdir(filepath.Join(p.dir, "app"), 0o755))
 	p.write(t, "app/__init__.py", "")
 
 	var out strings.Builder
-	cmd := p.command(t, p.exe, "deploy", "--rollback")
+	cmd := p.command(t, p.Exe, "deploy", "--rollback")
 	cmd.Stdout, cmd.Stderr = &out, &out
 	must(t, cmd.Start())
 	eventually(t, func() error {
@@ -85,7 +85,7 @@ func testTurns(t *testing.T, s *swarm) {
 		must(t, err)
 		defer log.Close()
 		p.env = []string{"MIGRATION=" + migration}
-		cmd := p.command(t, p.exe, "deploy")
+		cmd := p.command(t, p.Exe, "deploy")
 		cmd.Stdout, cmd.Stderr = log, log
 		must(t, cmd.Start())
 		return cmd, func(text string) {
@@ -129,15 +129,15 @@ func testPlugin(t *testing.T, s *swarm) {
 	p.write(t, "compose.yaml", builtFile)
 	config := t.TempDir()
 	must(t, os.Mkdir(filepath.Join(config, "cli-plugins"), 0o755))
-	must(t, os.Symlink(s.exe, filepath.Join(config, "cli-plugins", "docker-skep")))
+	must(t, os.Symlink(s.Exe, filepath.Join(config, "cli-plugins", "docker-skep")))
 
 	p.env = []string{"DOCKER_CONFIG=" + config}
-	must(t, contains(p.run(t, wouldChange, p.cli.Path, "skep", "deploy", "--dry-run"), "create  service plugin_app"))
+	must(t, contains(p.run(t, wouldChange, p.CLI.Path, "skep", "deploy", "--dry-run"), "create  service plugin_app"))
 
 	// The flag overrides the variable, for the build too.
-	p.env = append(p.env, "DOCKER_HOST=unix://"+filepath.Join(s.home, "missing.sock"))
-	must(t, contains(p.run(t, failed, p.cli.Path, "skep", "deploy"), "missing.sock"))
-	must(t, contains(p.run(t, succeeded, p.cli.Path, "-H", s.host, "skep", "deploy"), "The stack plugin runs"))
+	p.env = append(p.env, "DOCKER_HOST=unix://"+filepath.Join(s.Dir, "missing.sock"))
+	must(t, contains(p.run(t, failed, p.CLI.Path, "skep", "deploy"), "missing.sock"))
+	must(t, contains(p.run(t, succeeded, p.CLI.Path, "-H", s.host, "skep", "deploy"), "The stack plugin runs"))
 	p.wantOutput(t, "plugin_app", "BUILT=yes", "env")
 	p.docker(t, "stack", "rm", p.name)
 }

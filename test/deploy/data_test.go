@@ -30,7 +30,7 @@ func TestDeploy_keepsThePathsOfAProject(t *testing.T) {
 		outside.wantNoChange(t)
 	})
 	step(t, "on a node they are its directories", func(t *testing.T) {
-		out := s.shell(t, "n2", `cp -r "$1" /srv && cd /srv/onnode && "$2" deploy -H "$3"`, onNode.dir, s.exe, s.host)
+		out := s.shell(t, "n2", `cp -r "$1" /srv && cd /srv/onnode && "$2" deploy -H "$3"`, onNode.dir, s.Exe, s.host)
 		must(t, contains(out, "/srv/onnode/data/media is on n2", "/srv/onnode/logs is new, and starts empty on n2"))
 	})
 	step(t, "services and replicas share them", func(t *testing.T) {
@@ -42,14 +42,14 @@ func TestDeploy_keepsThePathsOfAProject(t *testing.T) {
 		must(t, contains(s.shell(t, "n2", "cat /srv/onnode/data/media/photo"), "uploaded"))
 	})
 	step(t, "a folder that was renamed keeps its data, and gets no second writer", func(t *testing.T) {
-		out := s.shell(t, "n2", `mv /srv/onnode /srv/renamed && cd /srv/renamed && ! "$1" deploy -H "$2"`, s.exe, s.host)
+		out := s.shell(t, "n2", `mv /srv/onnode /srv/renamed && cd /srv/renamed && ! "$1" deploy -H "$2"`, s.Exe, s.host)
 		must(t, contains(out, "which service onnode_web writes to", "skep deploy onnode"))
-		out = s.shell(t, "n2", `cd /srv/renamed && "$1" deploy -H "$2" onnode`, s.exe, s.host)
+		out = s.shell(t, "n2", `cd /srv/renamed && "$1" deploy -H "$2" onnode`, s.Exe, s.host)
 		must(t, contains(out, "./data/media is now /srv/renamed/data/media"))
 		must(t, onNode.hasData("first page"))
 	})
 	step(t, "they move, and a rollback leaves them there", func(t *testing.T) {
-		s.shell(t, "n2", `"$1" volume move -H "$2" --stack onnode n3 && "$1" rollback -H "$2" onnode`, s.exe, s.host)
+		s.shell(t, "n2", `"$1" volume move -H "$2" --stack onnode n3 && "$1" rollback -H "$2" onnode`, s.Exe, s.host)
 		eventually(t, func() error { return onNode.hasData("first page") })
 		onNode.docker(t, "exec", "onnode_web.1", "tiny", "write", "/media/later", "after the move")
 		must(t, contains(s.shell(t, "n3", "cat /srv/renamed/data/media/later"), "after the move"))
@@ -65,10 +65,10 @@ func TestDeploy_keepsThePathsOfAProject(t *testing.T) {
 		}
 	})
 	step(t, "they outlive a power cut of all nodes", func(t *testing.T) {
-		must(t, s.lab.Crash(t.Context(), "n1", "n2", "n3"))
-		must(t, s.lab.Start(t.Context(), "n1", "n2", "n3"))
-		for _, m := range s.lab.Machines() {
-			s.startDaemon(t, m)
+		must(t, s.Lab.Crash(t.Context(), "n1", "n2", "n3"))
+		must(t, s.Lab.Start(t.Context(), "n1", "n2", "n3"))
+		for _, n := range s.Nodes {
+			must(t, n.Start(t.Context()))
 		}
 		for _, p := range both {
 			eventually(t, func() error { return p.hasData("second page") })
@@ -91,7 +91,7 @@ func (s *swarm) newDataProject(t *testing.T, name string) *project {
 // hasData returns an error unless the other tasks see what the first replica has written.
 func (p *project) hasData(page string) error {
 	read := func(task string, files ...string) string {
-		out, err := p.cli.Output(p.host, p.home, append([]string{"exec", p.name + "_" + task, "tiny", "cat"}, files...)...)
+		out, err := p.CLI.Output(p.host, p.Dir, append([]string{"exec", p.name + "_" + task, "tiny", "cat"}, files...)...)
 		return fmt.Sprint(out, err)
 	}
 	if err := contains(read("backup.1", "/all/media/seed", "/all/media/photo"), "seeded", "uploaded"); err != nil {
@@ -103,7 +103,7 @@ func (p *project) hasData(page string) error {
 // shell runs a script on a machine, and returns its output.
 func (s *swarm) shell(t *testing.T, machine, script string, args ...string) string {
 	t.Helper()
-	out, err := s.lab.Command(t.Context(), machine, "sh", append([]string{"-c", script, "sh"}, args...)...).CombinedOutput()
+	out, err := s.Lab.Command(t.Context(), machine, "sh", append([]string{"-c", script, "sh"}, args...)...).CombinedOutput()
 	t.Logf("%s on %s:\n%s", script, machine, out)
 	must(t, err)
 	return string(out)

@@ -84,7 +84,7 @@ func testFixedAddress(t *testing.T, s *swarm) {
 
 	p.docker(t, "stop", "fixed_server.1."+p.running(t, "fixed_server")[0])
 	eventually(t, func() error {
-		out, _ := p.command(t, p.exe, "doctor").CombinedOutput() // other stacks may have faults
+		out, _ := p.command(t, p.Exe, "doctor").CombinedOutput() // other stacks may have faults
 		return contains(string(out), "fixed_server has exited with 0")
 	})
 	must(t, contains(p.deploy(t, succeeded), "a replica has stopped"))

@@ -75,7 +75,7 @@ func (p releases) wantRelease(t *testing.T, name string) {
 func (p releases) rollBack(t *testing.T, status int, flags ...string) string {
 	t.Helper()
 	elsewhere := &project{swarm: p.swarm, dir: t.TempDir()}
-	return elsewhere.run(t, status, p.exe, append([]string{"rollback", p.name}, flags...)...)
+	return elsewhere.run(t, status, p.Exe, append([]string{"rollback", p.name}, flags...)...)
 }
 
 // outcomes returns the history in short, such as "[{2 failed} {1 ok}]".
@@ -85,7 +85,7 @@ func (p releases) outcomes(t *testing.T) string {
 		Number  int
 		Outcome string
 	}
-	must(t, json.Unmarshal([]byte(p.run(t, succeeded, p.exe, "history", "--json")), &all))
+	must(t, json.Unmarshal([]byte(p.run(t, succeeded, p.Exe, "history", "--json")), &all))
 	return fmt.Sprint(all)
 }
 
@@ -100,7 +100,7 @@ func (p releases) testHistory(t *testing.T) {
 	}
 	p.deploy(t, succeeded, withLogin, "--prune")
 	must(t, contains(p.outcomes(t), "[{3 ok} {2 ok} {1 ok}]"))
-	out := p.run(t, succeeded, p.exe, "history")
+	out := p.run(t, succeeded, p.Exe, "history")
 	must(t, contains(out, "uid 0", "update app_web (app-web:skep-", "Env, Secrets)", "remove app_extra", "returns to deploy 2"))
 	if strings.Contains(out, "three") {
 		t.Error("the history has the value of a variable or secret")
@@ -110,7 +110,7 @@ func (p releases) testHistory(t *testing.T) {
 func (p releases) testTwoRollbacks(t *testing.T) {
 	migrations := p.taskIDs(t, "service=app_migrate")
 	p.docker(t, "system", "prune", "--all", "--force")
-	_, err := p.cli.Output("unix://"+p.home+"/n2.sock", p.home, "system", "prune", "--all", "--force")
+	_, err := p.CLI.Output("unix://"+p.Dir+"/n2.sock", p.Dir, "system", "prune", "--all", "--force")
 	must(t, err)
 
 	must(t, contains(p.rollBack(t, wouldChange, "--dry-run"), "back to deploy 2", "data does not go back"))

@@ -68,7 +68,7 @@ func (p *project) edit(t *testing.T, file, from, to string) {
 func (p *project) command(t *testing.T, program string, args ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
 	t.Cleanup(cancel)
-	cmd := labtest.CLI{Path: program}.Command(ctx, p.host, p.home, args...)
+	cmd := labtest.CLI{Path: program}.Command(ctx, p.host, p.Dir, args...)
 	cmd.Dir, cmd.Env, cmd.WaitDelay = p.dir, append(cmd.Env, p.env...), time.Minute
 	return cmd
 }
@@ -88,7 +88,7 @@ func (p *project) run(t *testing.T, status int, program string, args ...string) 
 
 func (p *project) deploy(t *testing.T, status int, flags ...string) string {
 	t.Helper()
-	return p.run(t, status, p.exe, append([]string{"deploy", "--timeout", waitTimeout.String()}, flags...)...)
+	return p.run(t, status, p.Exe, append([]string{"deploy", "--timeout", waitTimeout.String()}, flags...)...)
 }
 
 // plan has the fields of --json that the tests read. They are repeated here, since users' programs depend on them.

@@ -34,11 +34,11 @@ func TestRecipes_forPostgreSQL(t *testing.T) {
 	s := newEngines(t, 1)
 	s.startSkep(t)
 	for _, image := range images {
-		must(t, s.lab.Load(t.Context(), image, "n1"))
+		must(t, s.Lab.Load(t.Context(), image, "n1"))
 	}
 	p := readRecipes(t, s.copyProject(t, "shop", "recipes"))
 	p.deploy(t, succeeded)
-	must(t, p.request(t.Context(), s.lab.Machines()[0], recipesPort))
+	must(t, p.request(t.Context(), s.Lab.Machines()[0], recipesPort))
 	step(t, "a new major version", p.testUpgrade)
 	step(t, "a new password", p.testPassword)
 }
@@ -51,8 +51,8 @@ func readRecipes(t *testing.T, p *project) recipes {
 		t.Fatalf("%s has %d blocks of commands, and the test knows 5", recipesPage, len(blocks))
 	}
 	bin := t.TempDir()
-	must(t, os.Symlink(p.exe, filepath.Join(bin, "skep")))
-	p.env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + p.home}
+	must(t, os.Symlink(p.Exe, filepath.Join(bin, "skep")))
+	p.env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + p.Dir}
 	return recipes{project: p, dump: blocks[0][1], load: blocks[1][1], start: blocks[2][1], addUser: blocks[3][1], dropPassword: blocks[4][1]}
 }
 
@@ -72,7 +72,7 @@ func (p recipes) testUpgrade(t *testing.T) {
 	p.shell(t, succeeded, p.load)
 	t.Log("the user goes back, takes a second order, and tries again")
 	p.shell(t, succeeded, "skep rollback --yes; docker volume rm shop_pgdata17")
-	must(t, p.request(t.Context(), p.lab.Machines()[0], recipesPort))
+	must(t, p.request(t.Context(), p.Lab.Machines()[0], recipesPort))
 	p.shell(t, succeeded, p.dump)
 	out := p.shell(t, succeeded, p.load)
 	must(t, contains(out, `role "shop" already exists`, `database "shop" already exists`))
@@ -80,7 +80,7 @@ func (p recipes) testUpgrade(t *testing.T) {
 		t.Errorf("psql reports %d errors, and the manual announces 2", count)
 	}
 	p.shell(t, succeeded, p.start)
-	must(t, p.request(t.Context(), p.lab.Machines()[0], recipesPort))
+	must(t, p.request(t.Context(), p.Lab.Machines()[0], recipesPort))
 	const query = `skep exec db psql -U shop -Atc "SELECT array_agg(id), current_setting('server_version') FROM orders"`
 	must(t, contains(p.shell(t, succeeded, query), "{1,2,3}|17."))
 	p.docker(t, "volume", "rm", "shop_pgdata")

@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/harness"
 	"github.com/skep/skep/test/programs"
 	"github.com/skep/skep/test/registry"
 )
@@ -50,13 +50,10 @@ func TestJourney_deploy(t *testing.T) {
 	run("docker runs skep as a plugin", testPlugin)
 }
 
-// swarm is a lab with a registry, and the API of its manager.
+// swarm has a registry, to which the clients are logged in.
 type swarm struct {
-	lab      *lab.Lab
-	exe      string
-	home     string // of the clients; its path is short enough for unix sockets
-	cli      labtest.CLI
-	host     string // as in DOCKER_HOST
+	*harness.Swarm
+	host     string // of the manager, as in DOCKER_HOST
 	registry *registry.Registry
 }
 
@@ -64,22 +61,15 @@ type swarm struct {
 func newEngines(t *testing.T, count int) *swarm {
 	t.Helper()
 	labtest.Skip(t)
-	clis := labtest.CLIs()
-	if len(clis) == 0 {
-		t.Fatal("there is no docker command line in PATH")
-	}
 	if _, err := exec.LookPath(registry.Program); err != nil && os.Getenv("SKEP_TEST_STRICT") != "1" {
 		t.Skipf("%v; make setup-tests installs it", err)
 	}
-	s := &swarm{exe: labtest.Binary(t), cli: clis[0]}
-	s.lab = labtest.Up(t, lab.Config{
-		Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, "tiny:1")},
-		DockerdFlags: []string{registry.EngineFlag},
-	}, count)
-	s.home, s.host = filepath.Join(s.lab.Dir(), "skep"), s.lab.Machines()[0].Host()
-	must(t, os.Mkdir(s.home, 0o700))
+	cfg := lab.Config{Images: []string{programs.TinyImage(t, "tiny:1")}, DockerdFlags: []string{registry.EngineFlag}}
+	s := &swarm{Swarm: harness.Machines(t, cfg, count)}
+	s.AddEnv(harness.AskRegistries)
+	s.host = s.Manager.Host()
 	var err error
-	s.registry, err = registry.Start(t.Context(), s.lab, "secret")
+	s.registry, err = registry.Start(t.Context(), s.Lab, "secret")
 	must(t, err)
 	t.Cleanup(func() { must(t, s.registry.Close()) })
 	s.docker(t, "login", "--username", registry.User, "--password", s.registry.Password(), registry.Host)
@@ -89,50 +79,14 @@ func newEngines(t *testing.T, count int) *swarm {
 // startSkep makes a swarm of skep in which the first machine is the manager.
 func (s *swarm) startSkep(t *testing.T) {
 	t.Helper()
-	machines := s.lab.Machines()
-	s.host = s.startDaemon(t, machines[0])
-	s.docker(t, "swarm", "init", "--advertise-addr", machines[0].Addr.String())
-	token := s.docker(t, "swarm", "join-token", "-q", "worker")
-	for _, m := range machines[1:] {
-		_, err := s.cli.Output(s.startDaemon(t, m), s.home,
-			"swarm", "join", "--advertise-addr", m.Addr.String(), "--token", token, machines[0].Addr.String()+":2377")
-		must(t, err)
-		eventually(t, func() error {
-			var node moby.Node
-			err := labtest.Get(s.host, "/nodes/"+m.Name, &node)
-			if err == nil && node.Status.State != moby.NodeStateReady {
-				err = fmt.Errorf("%s is %s", m.Name, node.Status.State)
-			}
-			return err
-		})
-	}
-}
-
-func (s *swarm) startDaemon(t *testing.T, m lab.Machine) (host string) {
-	t.Helper()
-	base := filepath.Join(s.home, m.Name)
-	host = "unix://" + base + ".sock"
-	daemon := &labtest.Process{
-		Lab: s.lab, In: m.Name, Exe: s.exe, Log: base + ".log", Wrapper: programs.DaemonUnit(t),
-		Args: []string{"daemon", "--state-dir", base, "-H", host},
-	}
-	t.Cleanup(func() {
-		daemon.Stop(t)
-		if t.Failed() {
-			t.Logf("last log lines of %s:\n%s", m.Name, daemon.Tail(3000))
-		}
-	})
-	daemon.Start(t)
-	eventually(t, func() error { return labtest.Get(host, "/_ping", nil) })
-	return host
+	must(t, s.Form(t.Context(), 1))
+	s.host = s.Manager.DaemonHost
 }
 
 // docker runs a docker command on the manager and returns its output. The test fails if the command does.
 func (s *swarm) docker(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := s.cli.Output(s.host, s.home, args...)
-	must(t, err)
-	return out
+	return s.DockerAt(t, s.host, args...)
 }
 
 // push pushes an image with tiny as REPOSITORY:1. Its label makes it differ from other releases.
@@ -167,7 +121,7 @@ func (s *swarm) request(ctx context.Context, m lab.Machine, port uint16) error {
 	if err != nil {
 		return err
 	}
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return s.lab.Dial(ctx, to) }
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return s.Lab.Dial(ctx, to) }
 	resp, err := (&http.Transport{DisableKeepAlives: true, DialContext: dial}).RoundTrip(req)
 	if err != nil {
 		return err

@@ -36,7 +36,7 @@ func testTakeover(t *testing.T, s *swarm) {
 	if release := p.docker(t, "inspect", "--format", "{{.Config.Labels.release}}", container); release != "two" {
 		t.Errorf("%s runs the release %q, want two", container, release)
 	}
-	must(t, p.request(t.Context(), s.lab.Machines()[0], apiPort))
+	must(t, p.request(t.Context(), s.Lab.Machines()[0], apiPort))
 	wantSame(t, "tasks of the other service", p.running(t, "old_store"), store)
 	p.docker(t, "stack", "rm", p.name)
 }
@@ -44,7 +44,7 @@ func testTakeover(t *testing.T, s *swarm) {
 // stackDeploy deploys testdata/stack with docker stack deploy, and waits for its tasks.
 func (p *project) stackDeploy(t *testing.T) {
 	t.Helper()
-	p.run(t, succeeded, p.cli.Path, "stack", "deploy", withLogin, "--compose-file", "compose.yaml", p.name)
+	p.run(t, succeeded, p.CLI.Path, "stack", "deploy", withLogin, "--compose-file", "compose.yaml", p.name)
 	p.waitUntilRunning(t, 2)
 	must(t, contains(p.service(t, p.name+"_api").Spec.TaskTemplate.ContainerSpec.Image, ":1@sha256:"))
 }
@@ -69,7 +69,7 @@ func (p *project) wantTakeover(t *testing.T) {
 func TestDeploy_onDockersSwarm(t *testing.T) {
 	longtest.Only(t)
 	s := newEngines(t, 1)
-	n1 := s.lab.Machines()[0]
+	n1 := s.Lab.Machines()[0]
 	s.docker(t, "swarm", "init", "--advertise-addr", n1.Addr.String())
 	for _, repository := range []string{"api", "store"} {
 		s.push(t, repository, "one")
@@ -91,7 +91,7 @@ func TestDeploy_onDockersSwarm(t *testing.T) {
 		must(t, p.request(t.Context(), n1, apiPort))
 		p.wantNoChange(t, withLogin)
 		for _, command := range []string{"history", "rollback"} {
-			must(t, contains(p.run(t, failed, p.exe, command), "keeps no history"))
+			must(t, contains(p.run(t, failed, p.Exe, command), "keeps no history"))
 		}
 
 		store := p.running(t, "new_store")

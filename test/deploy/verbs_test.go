@@ -61,14 +61,14 @@ func TestComposeVerbs_onAStackWithAStandby(t *testing.T) {
 
 func (p verbs) skep(t *testing.T, args ...string) string {
 	t.Helper()
-	return p.run(t, succeeded, p.exe, args...)
+	return p.run(t, succeeded, p.Exe, args...)
 }
 
 // onEngines returns the words that a docker command prints on all engines, without skep.
 func (p verbs) onEngines(t *testing.T, args ...string) (words []string) {
 	t.Helper()
-	for _, m := range p.lab.Machines() {
-		out, err := p.cli.Output(m.Host(), p.home, args...)
+	for _, m := range p.Lab.Machines() {
+		out, err := p.CLI.Output(m.Host(), p.Dir, args...)
 		must(t, err)
 		words = append(words, strings.Fields(out)...)
 	}
@@ -92,7 +92,7 @@ func (p verbs) testStop(t *testing.T) {
 			Stacks []struct{ IsStopped bool }
 			Faults []struct{ Cause string }
 		}
-		out, failure := p.command(t, p.exe, "status", "--json").Output() // a slow node or a full disk would give the status 1
+		out, failure := p.command(t, p.Exe, "status", "--json").Output() // a slow node or a full disk would give the status 1
 		if err := json.Unmarshal(out, &status); err != nil {
 			return errors.Join(failure, err)
 		}
@@ -130,14 +130,14 @@ func (p verbs) testStart(t *testing.T) {
 	migration := p.taskIDs(t, "service=shop_migrate")
 	runs := strings.Join(p.taskIDs(t, "service=shop_cron"), " ")
 	p.skep(t, "start", "web") // and the agent, on which it depends
-	must(t, p.request(t.Context(), p.lab.Machines()[0], 8071))
+	must(t, p.request(t.Context(), p.Lab.Machines()[0], 8071))
 	must(t, contains(p.skep(t, "exec", "--index", "2", "web", "tiny", "env"), "RELEASE=1"))
 	wantSame(t, "tasks of the migration", p.taskIDs(t, "service=shop_migrate"), migration)
 	if agents := p.running(t, "shop_agent"); len(agents) != 2 {
 		t.Errorf("the global service has the tasks %s", agents)
 	}
 	p.docker(t, "service", "scale", "--detach", "shop_db=0")
-	must(t, contains(p.run(t, failed, p.exe, "start", "db"), "docker service scale shop_db=1"))
+	must(t, contains(p.run(t, failed, p.Exe, "start", "db"), "docker service scale shop_db=1"))
 	p.docker(t, "service", "scale", "--detach", "shop_db=1")
 	p.skep(t, "start")
 	eventually(t, func() error {
@@ -170,5 +170,5 @@ func (p verbs) testDownWithVolumes(t *testing.T) {
 	}
 	p.deploy(t, succeeded)
 	must(t, contains(p.skep(t, "exec", "db", "tiny", "cat", "/uploads/photo"), "second"))
-	must(t, contains(p.run(t, failed, p.exe, "exec", "db", "tiny", "cat", "/data/order"), "no such file"))
+	must(t, contains(p.run(t, failed, p.Exe, "exec", "db", "tiny", "cat", "/data/order"), "no such file"))
 }

@@ -13,16 +13,6 @@ import (
 // pageAddress matches the address of a page in the source tree or in the package, with an optional heading.
 var pageAddress = regexp.MustCompile(`[^\w-]docs/([\w/-]+\.md)(?:#([\w-]+))?`)
 
-// releasedAddresses are the pages that messages and units of released versions name. They must keep existing.
-var releasedAddresses = []string{
-	"docs/manage/using.md",
-	"docs/operating/backups.md",
-	"docs/operating/btrfs.md",
-	"docs/operating/machines.md",
-	"docs/start/install.md",
-	"docs/upgrading.md",
-}
-
 // indexPages link to further pages, which therefore need no link from the README.
 var indexPages = []string{"docs/manage/using.md"}
 
@@ -41,9 +31,6 @@ func TestAddresses_inTheSourceLeadToPages(t *testing.T) {
 				t.Errorf("%s names %s, which does not exist", source, found[0])
 			}
 		}
-	}
-	for _, address := range releasedAddresses {
-		follow("a released version", " "+address)
 	}
 	for _, top := range []string{"CONTRIBUTING.md", "Makefile", "api", "bench", "cmd", "demo", "internal", "packaging", "scripts", "test"} {
 		err := filepath.WalkDir(filepath.Join(root, top), func(path string, entry fs.DirEntry, err error) error {

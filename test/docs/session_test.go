@@ -25,6 +25,7 @@ import (
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/testing/simengine"
+	"github.com/skep/skep/test/harness"
 )
 
 // images are those that the pages use. All are the program box.
@@ -35,7 +36,7 @@ var images = []string{"nginx:latest", "nginx:1.28", "nginx:1.29", "redis:latest"
 func TestSwarmPages_run(t *testing.T) {
 	s := newSwarm(t)
 	runPages(t, `^docker (-H \S+ )?(stats|events|logs -f|swarm)`, func(ctx context.Context, script string) *exec.Cmd {
-		return s.lab.Command(ctx, "n1", "sh", "-c", "export DOCKER_HOST=unix:///run/skep.sock PATH=$PATH:"+filepath.Dir(s.exe)+"; cd "+s.dir+"\n"+script)
+		return s.Lab.Command(ctx, "n1", "sh", "-c", "export DOCKER_HOST=unix:///run/skep.sock PATH=$PATH:"+filepath.Dir(s.Exe)+"; cd "+s.Dir+"\n"+script)
 	}, "services.md", "updates.md", "jobs.md", "secrets.md", "networks.md", "containers.md")
 }
 
@@ -134,49 +135,17 @@ func isComplete(s statement) bool {
 	return len(s.commands) > 0 && !strings.Contains(s.text, "…") && !placeholder.MatchString(s.text)
 }
 
-// swarm is a lab in which n1 is a manager and n2 a worker.
-type swarm struct {
-	lab *lab.Lab
-	exe string
-	dir string
-}
-
-func newSwarm(t *testing.T) swarm {
+// newSwarm starts a swarm in which n1 is a manager and n2 a worker.
+func newSwarm(t *testing.T) *harness.Swarm {
 	t.Helper()
-	exe := labtest.Binary(t)
-	dir, err := os.MkdirTemp("", "docs") // short enough for unix sockets
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	t.Setenv("DOCKER_SERVICE_PREFER_OFFLINE_IMAGE", "1")
-	s := swarm{lab: labtest.Up(t, lab.Config{Exe: exe}, 2), exe: exe, dir: dir}
+	s := harness.Machines(t, lab.Config{}, 2)
 	files := rootFS(t)
-	var token string
-	for i, m := range s.lab.Machines() {
-		loadImages(t, m.Host(), files)
-		daemon := &labtest.Process{
-			Lab: s.lab, In: m.Name, Exe: exe, Log: filepath.Join(dir, m.Name+".log"),
-			Args: []string{"daemon", "--run-here", "--state-dir", filepath.Join(dir, m.Name), "-H", "unix:///run/skep.sock", "-H", "unix://" + filepath.Join(dir, m.Name+".sock")},
-		}
-		daemon.Start(t)
-		t.Cleanup(func() { daemon.Stop(t) })
-		api := connect(t, "unix://"+filepath.Join(dir, m.Name+".sock"))
-		labtest.Eventually(t, time.Minute, func() error { _, err := api.Ping(t.Context(), client.PingOptions{}); return err })
-		if i == 0 {
-			if _, err := api.SwarmInit(t.Context(), client.SwarmInitOptions{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: m.Addr.String()}); err != nil {
-				t.Fatal(err)
-			}
-			swarm, err := api.SwarmInspect(t.Context(), client.SwarmInspectOptions{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			token = swarm.Swarm.JoinTokens.Worker
-		} else if _, err := api.SwarmJoin(t.Context(), client.SwarmJoinOptions{
-			ListenAddr: "0.0.0.0:2377", AdvertiseAddr: m.Addr.String(), JoinToken: token, RemoteAddrs: []string{s.lab.Machines()[0].Addr.String() + ":2377"},
-		}); err != nil {
-			t.Fatal(err)
-		}
+	for _, n := range s.Nodes {
+		loadImages(t, n.Host(), files)
+	}
+	s.AddFlags("--run-here", "-H", "unix:///run/skep.sock")
+	if err := s.Form(t.Context(), 1); err != nil {
+		t.Fatal(err)
 	}
 	return s
 }

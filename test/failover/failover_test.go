@@ -40,10 +40,10 @@ func TestFailover_hasOneWriterAndKeepsWhatItGivesUp(t *testing.T) {
 
 		t.Log("with the shortest lease, skep on the home is stopped for longer than that")
 		s.shortenLease()
-		first.Skep().Stop()
+		must(t, first.Daemon.Terminate())
 		time.Sleep(shortestLease + 5*time.Second)
 		must(t, clients.old["new connections"].Await(s.ctx, 1))
-		must(t, s.RestartSkep(s.ctx, first))
+		must(t, first.Start(s.ctx))
 		s.awaitShortLease()
 		if s.Home != first || len(clients.standby.Acks()) > 0 {
 			t.Fatal("the restart has caused a failover")

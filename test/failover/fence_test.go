@@ -39,7 +39,7 @@ func TestFence_aCutFromOnlyTheLeaderLeavesOneWriter(t *testing.T) {
 	longtest.Only(t)
 	withEachLease(t, func(t *testing.T, s *site) {
 		for s.Leader == s.Home {
-			must(t, s.RestartSkep(s.ctx, s.Home))
+			must(t, s.Home.Start(s.ctx))
 			s.awaitReady()
 		}
 		clients := s.watchBothSides()

@@ -34,7 +34,7 @@ func TestLease_restartsOfSkepStopNothing(t *testing.T) {
 	withEachLease(t, func(t *testing.T, s *site) {
 		s.checkUndisturbed(func() {
 			for _, n := range s.Nodes {
-				must(t, s.RestartSkep(s.ctx, n))
+				must(t, n.Start(s.ctx))
 				s.awaitReady()
 			}
 			time.Sleep(s.pastLease)

@@ -87,7 +87,9 @@ func withSite(t *testing.T, test func(*site)) {
 		defer s.showFailure()
 		s.awaitReady()
 		test(s)
-		labtest.CheckLog(t, "skep daemon", s.DaemonOutput())
+		for _, n := range s.Nodes {
+			labtest.CheckLog(t, "the log of "+n.Name, n.Daemon.Output())
+		}
 		return nil
 	}))
 }
@@ -100,7 +102,7 @@ func (s *site) showFailure() {
 		ctx, cancel := context.WithTimeout(s.ctx, 10*time.Second)
 		tasks, err := s.Docker(ctx, "--host", n.API.DaemonHost(), "stack", "ps", "--no-trunc", "shop")
 		cancel()
-		s.t.Logf("the tasks and the log of %s: %v\n%s\n%s", n.Name, err, tasks, n.Skep().Output())
+		s.t.Logf("the tasks and the log of %s: %v\n%s\n%s", n.Name, err, tasks, n.Daemon.Output())
 	}
 }
 
@@ -185,14 +187,14 @@ func (s *site) drop(n *labswarm.Node, matches ...string) (end func()) {
 
 func (s *site) killSkep(n *labswarm.Node) (end func()) {
 	s.signalSkep(n, syscall.SIGKILL)
-	return func() { must(s.t, s.RestartSkep(s.ctx, n)) }
+	return func() { must(s.t, n.Start(s.ctx)) }
 }
 
 func (s *site) suspendSkep(n *labswarm.Node) (end func()) {
 	pid := s.signalSkep(n, syscall.SIGSTOP)
 	return func() {
 		must(s.t, syscall.Kill(pid, syscall.SIGCONT))
-		must(s.t, n.Skep().Signal(syscall.SIGCONT)) // the proxy may have stopped with it
+		must(s.t, n.Daemon.Proc().Signal(syscall.SIGCONT)) // the proxy may have stopped with it
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -17,7 +16,7 @@ import (
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/standalone/kvstore/storetest"
-	"github.com/skep/skep/test/programs"
+	"github.com/skep/skep/test/harness"
 )
 
 const (
@@ -35,26 +34,15 @@ const (
 	image = "tiny:1"
 )
 
-// testLab is shared by all tests of a run.
-type testLab struct {
-	lab *lab.Lab
-	exe string
-	dir string // with a short path, for unix sockets
-}
+// testLab has the engines that all tests of a run share.
+type testLab struct{ *harness.Swarm }
 
 // newTestLab starts the engines, which are removed when the test ends. It runs in parallel with
 // others.
 func newTestLab(t *testing.T) *testLab {
 	t.Helper()
 	t.Parallel()
-	labtest.Skip(t)
-	exe := labtest.Binary(t)
-	dir, err := os.MkdirTemp("", "ha")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	return &testLab{lab: labtest.Up(t, lab.Config{Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, image)}, DockerdFlags: labtest.NoFirewall()}, machines), exe: exe, dir: dir}
+	return &testLab{harness.Machines(t, harness.TinyLab(t, image), machines)}
 }
 
 // cluster has a store, the engines announced in it, and managers.
@@ -68,21 +56,14 @@ type cluster struct {
 // newCluster starts n managers. Everything ends with the test.
 func (s *testLab) newCluster(t *testing.T, st *store, n int) *cluster {
 	t.Helper()
-	c := &cluster{testLab: s, store: st, way: startRelay(t, s.lab, st.address)}
-	dir, err := os.MkdirTemp(s.dir, st.scheme)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range s.lab.Machines() {
-		p := &process{labtest.Process{Lab: s.lab, In: lab.Hub, Exe: s.exe, Log: filepath.Join(dir, "join-"+m.Name+".log"), Args: []string{
-			"join", "--advertise", m.TCP(), "--heartbeat", "2s", "--ttl", "60s", c.url(c.way),
-		}}}
-		t.Cleanup(func() { p.Stop(t) })
-		p.Start(t)
+	c := &cluster{testLab: s, store: st, way: startRelay(t, s.Lab, st.address)}
+	for _, m := range s.Nodes {
+		s.Spawn(t, lab.Hub, st.scheme+"-join-"+m.Name, s.Exe,
+			"join", "--advertise", m.TCP(), "--heartbeat", "2s", "--ttl", "60s", c.url(c.way))
 	}
 	ports := map[string]int{"etcd": 4001, "zk": 4011, "consul": 4021}
 	for i := range n {
-		c.managers = append(c.managers, c.newManager(t, dir, fmt.Sprint("m", i+1), ports[st.scheme]+i))
+		c.managers = append(c.managers, c.newManager(t, fmt.Sprint("m", i+1), ports[st.scheme]+i))
 	}
 	c.awaitAll(t)
 	return c
@@ -93,21 +74,14 @@ func (c *cluster) url(way *storetest.Relay) string {
 }
 
 // newManager starts a manager that also listens on a port in the LAN.
-func (c *cluster) newManager(t *testing.T, dir, name string, port int) *manager {
+func (c *cluster) newManager(t *testing.T, name string, port int) *manager {
 	t.Helper()
-	m := &manager{name: name, socket: filepath.Join(dir, name+".sock"), advertise: fmt.Sprint("127.0.0.1:", port), way: startRelay(t, c.lab, c.store.address)}
-	m.process = process{labtest.Process{Lab: c.lab, In: lab.Hub, Exe: c.exe, Log: filepath.Join(dir, name+".log"), Args: []string{
+	base := filepath.Join(c.Dir, c.store.scheme+"-"+name)
+	m := &manager{name: name, socket: base + ".sock", advertise: fmt.Sprint("127.0.0.1:", port), way: startRelay(t, c.Lab, c.store.address)}
+	m.Process = c.Spawn(t, lab.Hub, filepath.Base(base), c.Exe,
 		"manage", "--replication", "--advertise", m.advertise, "--replication-ttl", ttl.String(), "--heartbeat", "2s",
-		"--shutdown-timeout", stopGrace.String(), "--state-dir", filepath.Join(dir, name+".state"),
-		"-H", "unix://" + m.socket, "-H", "tcp://" + m.advertise, c.url(m.way),
-	}}}
-	t.Cleanup(func() {
-		m.Stop(t)
-		if t.Failed() {
-			t.Logf("the end of the log of %s:\n%s", name, m.Tail(6000))
-		}
-	})
-	m.Start(t)
+		"--shutdown-timeout", stopGrace.String(), "--state-dir", base+".state",
+		"-H", "unix://"+m.socket, "-H", "tcp://"+m.advertise, c.url(m.way))
 	return m
 }
 
@@ -154,7 +128,7 @@ func (c *cluster) containerName(name string) string { return c.store.scheme + "-
 // removeContainers removes the cluster's containers from all engines.
 func (c *cluster) removeContainers(t *testing.T) {
 	t.Helper()
-	if err := c.lab.Up(t.Context(), machines); err != nil {
+	if err := c.Lab.Up(t.Context(), machines); err != nil {
 		t.Fatalf("lab: %v", err)
 	}
 	found := c.onEngines(t)

@@ -59,7 +59,7 @@ func (c *cluster) loseEngine(t *testing.T, breaks, mends func(*lab.Lab, context.
 	l := startLoad(t, c.containerName("engine"), c.managers...)
 	replicas[0].waitForRequests(t, l)
 	broken := time.Now()
-	if err := breaks(c.lab, t.Context(), victim); err != nil {
+	if err := breaks(c.Lab, t.Context(), victim); err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("containers run elsewhere %s after the fault", labtest.Eventually(t, rescheduleTimeout, func() error {
@@ -75,7 +75,7 @@ func (c *cluster) loseEngine(t *testing.T, breaks, mends func(*lab.Lab, context.
 		t.Logf("%s: a create takes %s", m.name, l.servedAfter(t, quiet, m, grace).Round(time.Millisecond))
 	}
 	l.stop()
-	if err := mends(c.lab, t.Context(), victim); err != nil {
+	if err := mends(c.Lab, t.Context(), victim); err != nil {
 		t.Fatal(err)
 	}
 	back := time.Now()
@@ -113,7 +113,7 @@ func (c *cluster) takeOverFailedEngine(t *testing.T) {
 	defer c.removeContainers(t)
 	c.onNetwork(t, victim, http.MethodPost, "/networks/create", `{"Name":"`+network+`"}`)
 	defer func() {
-		for _, m := range c.lab.Machines() {
+		for _, m := range c.Lab.Machines() {
 			c.onNetwork(t, m.Name, http.MethodDelete, "/networks/"+network, "")
 		}
 	}()
@@ -133,7 +133,7 @@ func (c *cluster) takeOverFailedEngine(t *testing.T) {
 	if err := os.RemoveAll(heir.socket[:len(heir.socket)-len("sock")] + "state"); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.lab.Kill(t.Context(), victim); err != nil {
+	if err := c.Lab.Kill(t.Context(), victim); err != nil {
 		t.Fatal(err)
 	}
 	primary.waitForEngines(t, machines-1, detectionTimeout)
@@ -151,7 +151,7 @@ func (c *cluster) takeOverFailedEngine(t *testing.T) {
 	c.onNetwork(t, "n1", http.MethodPost, "/networks/create", `{"Name":"`+network+`"}`)
 	t.Logf("it runs elsewhere after another %s", labtest.Eventually(t, 20*time.Second+rescheduleTimeout, func() error { return c.checkRunsOnce(t, victim, []string{c.containerName("stray")}) }).Round(time.Millisecond))
 	primary.Start(t)
-	if err := c.lab.Start(t.Context(), victim); err != nil {
+	if err := c.Lab.Start(t.Context(), victim); err != nil {
 		t.Fatal(err)
 	}
 	c.awaitAll(t)
@@ -160,7 +160,7 @@ func (c *cluster) takeOverFailedEngine(t *testing.T) {
 // onNetwork sends a request about a network to an engine. The network may not exist.
 func (c *cluster) onNetwork(t *testing.T, machine, method, path, body string) {
 	t.Helper()
-	for _, m := range c.lab.Machines() {
+	for _, m := range c.Lab.Machines() {
 		if m.Name != machine {
 			continue
 		}

@@ -153,7 +153,7 @@ type foundContainer struct {
 func (s *testLab) onEngines(t *testing.T, but ...string) []foundContainer {
 	t.Helper()
 	var all []foundContainer
-	for _, m := range s.lab.Machines() {
+	for _, m := range s.Lab.Machines() {
 		if slices.Contains(but, m.Name) {
 			continue
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 // process is a skep process in the LAN.
-type process struct{ labtest.Process }
+type process struct{ *labtest.Process }
 
 // kill sends SIGKILL.
 func (p *process) kill(t *testing.T) {

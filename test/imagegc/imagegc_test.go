@@ -16,6 +16,7 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/harness"
 )
 
 const (
@@ -62,7 +63,7 @@ func testImageGC(t *testing.T, store string) {
 	s.docker(s.engine2, "pull", repo+":after")
 	s.docker(s.engine2, "tag", repo+":tagged", "mine")
 	s.docker(s.engine2, "create", repo+":container", "/none")
-	manifests := filepath.Join(s.dir, "docker/registry/v2/repositories/app/_manifests/revisions")
+	manifests := filepath.Join(s.Dir, "docker/registry/v2/repositories/app/_manifests/revisions")
 	s.must(os.RemoveAll(filepath.Join(manifests, strings.Replace(digests["lost"], ":", "/", 1))))
 
 	s.fillTo(93)
@@ -99,37 +100,34 @@ func testImageGC(t *testing.T, store string) {
 
 // swarm is a manager, a worker with a disk of 100 MiB, and a registry with a password.
 type swarm struct {
+	*harness.Swarm
 	t                                 *testing.T
-	lab                               *lab.Lab
-	cli                               labtest.CLI
-	dir, disk                         string
+	disk                              string
 	manager, worker, engine1, engine2 string           // addresses
 	daemon                            *labtest.Process // of the worker
 }
 
 func newSwarm(t *testing.T, store string) *swarm {
-	l := labtest.Up(t, lab.Config{DockerdFlags: []string{store, "--insecure-registry=" + registry}}, 2)
-	s := &swarm{t: t, lab: l, cli: labtest.CLIs()[0], dir: l.Dir(), disk: filepath.Join(l.Dir(), "n2", "data")}
-	s.engine1, s.engine2 = "unix://"+l.Machines()[0].Socket, "unix://"+l.Machines()[1].Socket
-	s.must(l.Stop(t.Context(), "n2"))
+	cfg := lab.Config{DockerdFlags: []string{store, "--insecure-registry=" + registry}}
+	s := &swarm{Swarm: harness.Machines(t, cfg, 2), t: t}
+	n1, n2 := s.Nodes[0], s.Nodes[1]
+	s.manager, s.worker = n1.DaemonHost, n2.DaemonHost
+	s.engine1, s.engine2 = n1.Host(), n2.Host()
+	s.daemon = n2.Daemon
+	s.disk = filepath.Join(s.Lab.Dir(), "n2", "data")
+	s.must(s.Lab.Stop(t.Context(), "n2"))
 	s.shell("mount -t tmpfs -o size=100m tmpfs " + s.disk)
-	s.must(l.Start(t.Context(), "n2"))
+	s.must(s.Lab.Start(t.Context(), "n2"))
 
 	hash, err := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
 	s.must(err)
-	s.start(lab.Hub, "docker-registry", "serve", s.write("registry.yml", fmt.Sprintf(
+	s.Spawn(t, lab.Hub, "registry", "docker-registry", "serve", s.write("registry.yml", fmt.Sprintf(
 		"version: 0.1\nstorage: {filesystem: {rootdirectory: %s}}\n"+
 			"http: {addr: %q}\nauth: {htpasswd: {realm: r, path: %s}}",
-		s.dir, registry, s.write("htpasswd", "user:"+string(hash)))))
-	s.manager, s.worker = "unix://"+s.dir+"/n1.sock", "unix://"+s.dir+"/n2.sock"
-	skep := labtest.Binary(t)
-	s.start("n1", skep, "daemon", "-H", s.manager, "--state-dir", s.dir+"/n1.state")
-	s.daemon = s.start("n2", "env", "PATH="+s.dir+":"+os.Getenv("PATH"),
-		skep, "daemon", "-H", s.worker, "--state-dir", s.dir+"/n2.state")
+		s.Dir, registry, s.write("htpasswd", "user:"+string(hash)))))
 	s.retry(s.engine1, "login", "-u", "user", "-p", "secret", registry)
-	s.retry(s.manager, "swarm", "init", "--advertise-addr", "10.99.0.11")
-	token := s.docker(s.manager, "swarm", "join-token", "-q", "worker")
-	s.retry(s.worker, "swarm", "join", "--token", token, "10.99.0.11")
+	s.AddEnv(harness.AskRegistries, "PATH="+s.Dir+":"+os.Getenv("PATH"))
+	s.must(s.Form(t.Context(), 1))
 	return s
 }
 
@@ -141,34 +139,20 @@ func (s *swarm) must(err error) {
 }
 
 func (s *swarm) write(name, content string) string {
-	path := filepath.Join(s.dir, name)
+	path := filepath.Join(s.Dir, name)
 	s.must(os.WriteFile(path, []byte(content), 0o700))
 	return path
 }
 
-func (s *swarm) start(machine, program string, args ...string) *labtest.Process {
-	p := &labtest.Process{Lab: s.lab, In: machine, Exe: program, Args: args, Log: filepath.Join(s.dir, machine+".log")}
-	p.Start(s.t)
-	s.t.Cleanup(func() {
-		p.Stop(s.t)
-		if s.t.Failed() {
-			s.t.Logf("log of %s:\n%s", machine, p.Tail(4000))
-		}
-	})
-	return p
-}
-
 func (s *swarm) docker(host string, args ...string) string {
 	s.t.Helper()
-	out, err := s.cli.Output(host, s.dir, args...)
-	s.must(err)
-	return out
+	return s.DockerAt(s.t, host, args...)
 }
 
 func (s *swarm) retry(host string, args ...string) {
 	s.t.Helper()
 	labtest.Eventually(s.t, patience, func() error {
-		_, err := s.cli.Output(host, s.dir, args...)
+		_, err := s.CLI.Output(host, s.Dir, args...)
 		return err
 	})
 }
@@ -176,7 +160,7 @@ func (s *swarm) retry(host string, args ...string) {
 // shell runs a script on the worker.
 func (s *swarm) shell(script string) {
 	s.t.Helper()
-	if out, err := s.lab.Command(s.t.Context(), "n2", "sh", "-c", script).CombinedOutput(); err != nil {
+	if out, err := s.Lab.Command(s.t.Context(), "n2", "sh", "-c", script).CombinedOutput(); err != nil {
 		s.t.Fatalf("%s: %v: %s", script, err, out)
 	}
 }

@@ -16,16 +16,16 @@ func (c *cluster) newerBase(t *testing.T) {
 		dir := t.TempDir()
 		must(t, os.WriteFile(filepath.Join(dir, "tiny"), c.tiny, 0o700))
 		must(t, os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte(dockerfile), 0o600))
-		c.docker(t, "build", "-t", name, dir)
+		c.Docker(t, "build", "-t", name, dir)
 	}
 	build("base", "FROM scratch\nCOPY tiny /bin/tiny\nLABEL release=built\n")
-	c.docker(t, "create", "--name", "base", "--network", "none", "--env", "constraint:node=="+c.nodes[1].Name,
+	c.Docker(t, "create", "--name", "base", "--network", "none", "--env", "constraint:node=="+c.Nodes[1].Name,
 		"base", "tiny", "sleep")
-	t.Cleanup(func() { c.docker(t, "rm", "base") })
-	c.docker(t, "commit", "--change", "LABEL release=committed", "base", "base")
+	t.Cleanup(func() { c.Docker(t, "rm", "base") })
+	c.Docker(t, "commit", "--change", "LABEL release=committed", "base", "base")
 
 	build("derived", "FROM base\nLABEL derived=yes\n")
-	got := c.docker(t, "image", "inspect", "--format", "{{.Config.Labels.release}}", "derived")
+	got := c.Docker(t, "image", "inspect", "--format", "{{.Config.Labels.release}}", "derived")
 	if strings.TrimSpace(got) != "committed" {
 		t.Errorf("the build has used the release %q of its base, want committed", got)
 	}

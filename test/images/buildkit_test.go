@@ -35,25 +35,25 @@ func TestBuildKit_withContainerdStore(t *testing.T) {
 func (c *cluster) rebuild(t *testing.T) {
 	c.buildKit(t, "app", "1")
 	c.create(t, "rebuilt", "--replicas=0", "--no-resolve-image", "--constraint", "node.role==manager", "app")
-	c.docker(t, "tag", "app", "app:tested") // this ends the first protection
-	c.docker(t, "rmi", "app:tested")
+	c.Docker(t, "tag", "app", "app:tested") // this ends the first protection
+	c.Docker(t, "rmi", "app:tested")
 	c.buildKit(t, "app", "2")
-	c.docker(t, "service", "scale", "--detach", "rebuilt=1")
+	c.Docker(t, "service", "scale", "--detach", "rebuilt=1")
 	c.waitForRelease(t, "rebuilt", "1", 1)
 	c.update(t, "rebuilt", "--force")
 	c.waitForRelease(t, "rebuilt", "2", 1)
-	c.docker(t, "service", "rollback", "--detach", "rebuilt")
+	c.Docker(t, "service", "rollback", "--detach", "rebuilt")
 	c.waitForRelease(t, "rebuilt", "1", 1)
 }
 
 func (c *cluster) exactBuild(t *testing.T) {
 	for service, prefix := range map[string]string{"by-id": "", "by-digest": "by-digest@"} {
 		c.buildKit(t, service, service)
-		id := strings.TrimSpace(c.docker(t, "image", "inspect", "--format", "{{.Id}}", service))
+		id := strings.TrimSpace(c.Docker(t, "image", "inspect", "--format", "{{.Id}}", service))
 		c.create(t, service, "--replicas=0", "--no-resolve-image", "--constraint", "node.role==worker", prefix+id)
 		c.buildKit(t, service, "newer")
-		c.docker(t, "image", "prune", "--force", "--filter", "label="+releaseLabel+"="+service)
-		c.docker(t, "service", "scale", "--detach", service+"=1")
+		c.Docker(t, "image", "prune", "--force", "--filter", "label="+releaseLabel+"="+service)
+		c.Docker(t, "service", "scale", "--detach", service+"=1")
 		c.waitForRelease(t, service, service, 1)
 	}
 }
@@ -61,8 +61,8 @@ func (c *cluster) exactBuild(t *testing.T) {
 func (c *cluster) pushOfAnotherTag(t *testing.T) {
 	image := c.push(t, "other:latest", "0")
 	c.buildKit(t, image, "unpushed")
-	c.docker(t, "tag", image, registry.Host+"/other:1")
-	c.docker(t, "push", registry.Host+"/other:1")
+	c.Docker(t, "tag", image, registry.Host+"/other:1")
+	c.Docker(t, "push", registry.Host+"/other:1")
 	c.create(t, "other", "--no-resolve-image", "--with-registry-auth", "--constraint", "node.role==manager", image)
 	c.waitForRelease(t, "other", "unpushed", 1)
 }
@@ -75,10 +75,10 @@ func (c *cluster) pushedBuild(t *testing.T) {
 	c.waitForRelease(t, "pushed", "1", 1)
 
 	// Like `docker build --push`, this leaves no trace on the manager's engine.
-	archive, worker := filepath.Join(t.TempDir(), "image.tar"), c.nodes[1].Host()
-	c.docker(t, "save", "--output", archive, image)
-	c.dockerAt(t, worker, "load", "--input", archive)
-	c.dockerAt(t, worker, "push", image)
+	archive, worker := filepath.Join(t.TempDir(), "image.tar"), c.Nodes[1].Host()
+	c.Docker(t, "save", "--output", archive, image)
+	c.DockerAt(t, worker, "load", "--input", archive)
+	c.DockerAt(t, worker, "push", image)
 	c.push(t, "pushed:latest", "2")
 	c.update(t, "pushed", "--force")
 	c.waitForRelease(t, "pushed", "2", 1)
@@ -102,7 +102,7 @@ func (c *cluster) buildKit(t *testing.T, name, release string) {
 		must(t, err)
 	}
 	must(t, archive.Close())
-	api, err := client.New(client.WithHost(c.nodes[0].host))
+	api, err := client.New(client.WithHost(c.Nodes[0].DaemonHost))
 	must(t, err)
 	defer api.Close()
 	built, err := api.ImageBuild(t.Context(), &files, client.ImageBuildOptions{

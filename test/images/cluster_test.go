@@ -17,6 +17,7 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/harness"
 	"github.com/skep/skep/test/programs"
 	"github.com/skep/skep/test/registry"
 )
@@ -27,30 +28,18 @@ var waitTimeout = flag.Duration("wait", 2*time.Minute, "how long a test waits fo
 const releaseLabel = "release"
 
 func TestMain(m *testing.M) {
-	// The first would keep nodes from asking the registry. BuildKit needs a plugin that may be missing.
-	for name, value := range map[string]string{"DOCKER_SERVICE_PREFER_OFFLINE_IMAGE": "", "DOCKER_BUILDKIT": "0"} {
-		if err := os.Setenv(name, value); err != nil {
-			panic(err)
-		}
+	if err := os.Setenv("DOCKER_BUILDKIT", "0"); err != nil { // BuildKit needs a plugin that may be missing
+		panic(err)
 	}
 	os.Exit(m.Run())
 }
 
 // cluster is a swarm of a manager and a worker, and a registry to which the user has logged in.
 type cluster struct {
-	nodes    []*node // the manager first
+	*harness.Swarm
 	registry *registry.Registry
-	cli      labtest.CLI
-	dir      string // the user's home; its path is short enough for unix sockets
 	tiny     []byte // the program of all images
 	layer    registry.Layer
-}
-
-// node is a machine with an engine and a skep daemon.
-type node struct {
-	lab.Machine
-	daemon *labtest.Process
-	host   string // the daemon's, as in DOCKER_HOST
 }
 
 // engine selects the Docker Engine of a machine. The zero value is the lab's default.
@@ -65,32 +54,18 @@ func newCluster(t *testing.T, manager, worker engine) *cluster {
 	if _, err := exec.LookPath(registry.Program); err != nil && os.Getenv("SKEP_TEST_STRICT") != "1" {
 		t.Skipf("%v; make setup-tests installs it", err)
 	}
-	clis := labtest.CLIs()
-	if len(clis) == 0 {
-		t.Fatal("there is no docker command line in PATH")
-	}
-	dir, err := os.MkdirTemp("", "im")
-	must(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	c := &cluster{cli: clis[0], dir: dir}
+	c := &cluster{Swarm: harness.On(t, startLab(t, manager, worker))}
+	var err error
 	c.tiny, err = os.ReadFile(programs.Tiny(t))
 	must(t, err)
 	c.layer, err = registry.NewLayer("bin/tiny", c.tiny)
 	must(t, err)
-
-	l := startLab(t, manager, worker)
-	c.registry, err = registry.Start(t.Context(), l, "first")
+	c.registry, err = registry.Start(t.Context(), c.Lab, "first")
 	must(t, err)
 	t.Cleanup(func() { must(t, c.registry.Close()) })
-	for _, m := range l.Machines() {
-		c.nodes = append(c.nodes, c.startNode(t, l, m))
-	}
-	first := c.nodes[0].Addr.String()
-	// With the long heartbeat, no task is replaced because the machine is busy.
-	c.docker(t, "swarm", "init", "--advertise-addr", first, "--dispatcher-heartbeat=30s")
-	c.dockerAt(t, c.nodes[1].host, "swarm", "join", "--token", c.docker(t, "swarm", "join-token", "-q", "worker"), first)
+	c.AddEnv(harness.AskRegistries, "PATH="+c.Dir+":"+os.Getenv("PATH")) // for credential helpers
+	must(t, c.Form(t.Context(), 1, harness.LongHeartbeat))
 	c.login(t)
-	c.waitForNodes(t)
 	return c
 }
 
@@ -114,51 +89,6 @@ func startLab(t *testing.T, engines ...engine) *lab.Lab {
 	return whole
 }
 
-// startNode starts a daemon that has the cluster's directory in its PATH.
-func (c *cluster) startNode(t *testing.T, l *lab.Lab, m lab.Machine) *node {
-	t.Helper()
-	base := filepath.Join(c.dir, m.Name)
-	n := &node{Machine: m, host: "unix://" + base + ".sock"}
-	n.daemon = &labtest.Process{Lab: l, In: m.Name, Exe: "/usr/bin/env", Log: base + ".log", Args: []string{
-		"PATH=" + c.dir + ":" + os.Getenv("PATH"), labtest.Binary(t), "daemon", "--state-dir", base, "-H", n.host,
-	}}
-	t.Cleanup(func() {
-		n.daemon.Stop(t)
-		if t.Failed() {
-			t.Logf("last log lines of %s:\n%s", m.Name, n.daemon.Tail(4000))
-		}
-	})
-	n.start(t)
-	return n
-}
-
-func (n *node) start(t *testing.T) {
-	t.Helper()
-	n.daemon.Start(t)
-	eventually(t, func() error { return labtest.Get(n.host, "/_ping", nil) })
-}
-
-// waitForNodes waits until all nodes are ready.
-func (c *cluster) waitForNodes(t *testing.T) {
-	t.Helper()
-	eventually(t, func() error {
-		var nodes []struct{ Status struct{ State string } }
-		if err := labtest.Get(c.nodes[0].host, "/nodes", &nodes); err != nil {
-			return err
-		}
-		ready := 0
-		for _, n := range nodes {
-			if n.Status.State == "ready" {
-				ready++
-			}
-		}
-		if ready != len(c.nodes) {
-			return fmt.Errorf("the nodes are %v", nodes)
-		}
-		return nil
-	})
-}
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -171,22 +101,9 @@ func eventually(t *testing.T, check func() error) {
 	labtest.Eventually(t, *waitTimeout, check)
 }
 
-// docker runs a docker command on the manager and returns its output. The test fails if the command does.
-func (c *cluster) docker(t *testing.T, args ...string) string {
-	t.Helper()
-	return c.dockerAt(t, c.nodes[0].host, args...)
-}
-
-func (c *cluster) dockerAt(t *testing.T, host string, args ...string) string {
-	t.Helper()
-	out, err := c.cli.Output(host, c.dir, args...)
-	must(t, err)
-	return out
-}
-
 func (c *cluster) login(t *testing.T) {
 	t.Helper()
-	c.docker(t, "login", "--username", registry.User, "--password", c.registry.Password(), registry.Host)
+	c.Docker(t, "login", "--username", registry.User, "--password", c.registry.Password(), registry.Host)
 }
 
 // setFault gives the registry a fault until the test ends.
@@ -215,16 +132,16 @@ func (c *cluster) push(t *testing.T, name, release string) string {
 // create creates a service, which is removed when the test ends. The last argument is its image.
 func (c *cluster) create(t *testing.T, service string, args ...string) {
 	t.Helper()
-	c.docker(t, slices.Concat([]string{
+	c.Docker(t, slices.Concat([]string{
 		"service", "create", "--detach", "--name", service, "--network", "host", // the cheapest one
 		"--restart-delay", "100ms", "--update-monitor", "1s", "--rollback-monitor", "1s",
 	}, args, []string{"tiny", "sleep"})...)
-	t.Cleanup(func() { c.docker(t, "service", "rm", service) })
+	t.Cleanup(func() { c.Docker(t, "service", "rm", service) })
 }
 
 func (c *cluster) update(t *testing.T, service string, flags ...string) {
 	t.Helper()
-	c.docker(t, slices.Concat([]string{"service", "update", "--detach"}, flags, []string{service})...)
+	c.Docker(t, slices.Concat([]string{"service", "update", "--detach"}, flags, []string{service})...)
 }
 
 const stackFormat = `version: "3.8"
@@ -240,14 +157,14 @@ networks: {host: {external: true, name: host}}
 // deploy deploys a stack with the global service STACK_app.
 func (c *cluster) deploy(t *testing.T, stack, image string) {
 	t.Helper()
-	file := filepath.Join(c.dir, stack+".yml")
+	file := filepath.Join(c.Dir, stack+".yml")
 	must(t, os.WriteFile(file, fmt.Appendf(nil, stackFormat, image), 0o600))
-	c.docker(t, "stack", "deploy", "--with-registry-auth", "-c", file, stack)
+	c.Docker(t, "stack", "deploy", "--with-registry-auth", "-c", file, stack)
 }
 
 // container is a running container of a task.
 type container struct {
-	node        *node
+	node        *harness.Node
 	id, release string
 }
 
@@ -258,7 +175,7 @@ func (c container) String() string {
 // containers returns the running containers of a service, as the engines themselves list them.
 func (c *cluster) containers(t *testing.T, service string) (all []container) {
 	t.Helper()
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		var listed []struct {
 			ID     string
 			Labels map[string]string
@@ -281,7 +198,7 @@ type task struct {
 // tasks returns all tasks of a service, also former ones, in the order of their IDs.
 func (c *cluster) tasks(t *testing.T, service string) (all []task) {
 	t.Helper()
-	must(t, labtest.Get(c.nodes[0].host, "/tasks?"+labtest.Filters("service="+service), &all))
+	must(t, labtest.Get(c.Nodes[0].DaemonHost, "/tasks?"+labtest.Filters("service="+service), &all))
 	slices.SortFunc(all, func(a, b task) int { return strings.Compare(a.ID, b.ID) })
 	return all
 }

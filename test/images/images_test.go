@@ -89,14 +89,14 @@ func (c *cluster) movingTag(t *testing.T) {
 
 	t.Log("a scale-up, to a node without the image")
 	c.push(t, "moving:latest", "2")
-	c.docker(t, "service", "scale", "--detach", "moving=2")
+	c.Docker(t, "service", "scale", "--detach", "moving=2")
 	running := c.waitForRelease(t, "moving", "1", 2)
 	if running[0].node == running[1].node {
 		t.Fatalf("the tasks are not spread: %v", running)
 	}
 
 	t.Log("a restart")
-	c.dockerAt(t, running[0].node.Host(), "rm", "--force", running[0].id)
+	c.DockerAt(t, running[0].node.Host(), "rm", "--force", running[0].id)
 	c.waitForRelease(t, "moving", "1", 2)
 
 	t.Log("a push in the middle of an update")
@@ -112,7 +112,7 @@ func (c *cluster) movingTag(t *testing.T) {
 	c.waitForRelease(t, "moving", "2", 2)
 
 	t.Log("a rollback")
-	c.docker(t, "service", "rollback", "--detach", "moving")
+	c.Docker(t, "service", "rollback", "--detach", "moving")
 	c.waitForRelease(t, "moving", "1", 2)
 }
 
@@ -129,10 +129,10 @@ func (c *cluster) hangingRegistry(t *testing.T) {
 func (c *cluster) unreachableRegistry(t *testing.T, stack string, fault registry.Fault) {
 	image, service := c.push(t, stack+":latest", "1"), stack+"_app"
 	c.deploy(t, stack, image)
-	t.Cleanup(func() { c.docker(t, "stack", "rm", stack) })
+	t.Cleanup(func() { c.Docker(t, "stack", "rm", stack) })
 	before := c.waitForRelease(t, service, "1", 2)
 	tasks := len(c.tasks(t, service))
-	stored := c.docker(t, "service", "inspect", "--format", "{{.Spec.TaskTemplate.ContainerSpec.Image}}", service)
+	stored := c.Docker(t, "service", "inspect", "--format", "{{.Spec.TaskTemplate.ContainerSpec.Image}}", service)
 	if !strings.Contains(stored, "@sha256:") {
 		t.Fatalf("the service has no digest: %s", stored)
 	}
@@ -141,10 +141,10 @@ func (c *cluster) unreachableRegistry(t *testing.T, stack string, fault registry
 	// Without --detach, the command watches the service for a second.
 	update := []string{"service", "update", "--detach=false", "--quiet", "--image", image, service}
 	c.deploy(t, stack, image)
-	c.docker(t, update...)
-	c.docker(t, append(update, "--no-resolve-image")...)
+	c.Docker(t, update...)
+	c.Docker(t, append(update, "--no-resolve-image")...)
 	c.deploy(t, stack, image)
-	c.docker(t, "service", "update", "--detach=false", "--quiet", service)
+	c.Docker(t, "service", "update", "--detach=false", "--quiet", service)
 	c.checkUntouched(t, service, before)
 	if now := c.tasks(t, service); len(now) != tasks {
 		t.Errorf("there were %d tasks, and are %+v", tasks, now)
@@ -153,11 +153,11 @@ func (c *cluster) unreachableRegistry(t *testing.T, stack string, fault registry
 
 func (c *cluster) localImage(t *testing.T) {
 	image := c.push(t, "local:latest", "1")
-	c.dockerAt(t, c.nodes[0].Host(), "pull", image)
+	c.DockerAt(t, c.Nodes[0].Host(), "pull", image)
 	c.setFault(t, registry.Fault{Refuse: true})
 	c.create(t, "local", "--mode", "global", "--with-registry-auth", image)
 	c.waitForRelease(t, "local", "1", 2)
-	shown := c.docker(t, "service", "ps", "--no-trunc", "--filter=desired-state=running", "--format={{.Error}}", "local")
+	shown := c.Docker(t, "service", "ps", "--no-trunc", "--filter=desired-state=running", "--format={{.Error}}", "local")
 	if strings.Count(shown, "in place of the registry's") != 2 {
 		t.Errorf("the errors of the two running tasks are %q", shown)
 	}
@@ -170,18 +170,18 @@ func (c *cluster) builds(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte("FROM scratch\nCOPY tiny /bin/tiny\n"), 0o600))
 	build := func(host, release string) {
 		t.Helper()
-		c.dockerAt(t, host, "build", "--label", releaseLabel+"="+release, "-t", "app", dir)
+		c.DockerAt(t, host, "build", "--label", releaseLabel+"="+release, "-t", "app", dir)
 	}
-	build(c.nodes[1].Host(), "old")
+	build(c.Nodes[1].Host(), "old")
 
-	build(c.nodes[0].host, "1")
+	build(c.Nodes[0].DaemonHost, "1")
 	c.create(t, "built", "--mode", "global", "--update-parallelism", "0", "app")
 	c.deploy(t, "built", "app")
-	t.Cleanup(func() { c.docker(t, "stack", "rm", "built") })
+	t.Cleanup(func() { c.Docker(t, "stack", "rm", "built") })
 	c.waitForRelease(t, "built", "1", 2)
 	c.waitForRelease(t, "built_app", "1", 2)
 
-	build(c.nodes[0].host, "2")
+	build(c.Nodes[0].DaemonHost, "2")
 	c.update(t, "built", "--image", "app")
 	c.deploy(t, "built", "app")
 	c.waitForRelease(t, "built", "2", 2)
@@ -198,33 +198,33 @@ func (c *cluster) skippedLayers(t *testing.T) {
 	must(t, err)
 	file := filepath.Join(t.TempDir(), "base.tar")
 	must(t, os.WriteFile(file, archive, 0o600))
-	c.docker(t, "load", "--input", file)
+	c.Docker(t, "load", "--input", file)
 	push := func(release string) {
 		image := c.image(release)
 		image.Layers = []registry.Layer{base, c.layer}
 		must(t, c.registry.Push(t.Context(), "skipped", "latest", image))
 	}
-	image, manager, worker := registry.Host+"/skipped:latest", c.nodes[0], c.nodes[1]
+	image, manager, worker := registry.Host+"/skipped:latest", c.Nodes[0], c.Nodes[1]
 	push("1")
-	c.dockerAt(t, manager.Host(), "pull", image)
-	eventually(t, func() error { return labtest.Get(manager.host, "/images/"+image+"/json", nil) })
+	c.DockerAt(t, manager.Host(), "pull", image)
+	eventually(t, func() error { return labtest.Get(manager.DaemonHost, "/images/"+image+"/json", nil) })
 	push("2")
 
 	t.Log("a container on the other node, which has no login, does not get the newer release")
 	create := []string{"create", "--name=skipped", "--env=constraint:node==" + worker.Name, image, "tiny"}
-	_, err = c.cli.Output(manager.host, c.dir, create...)
-	switch incomplete := c.dockerAt(t, manager.Host(), "inspect", "--format={{.Os}}", image) == ""; {
+	_, err = c.CLI.Output(manager.DaemonHost, c.Dir, create...)
+	switch incomplete := c.DockerAt(t, manager.Host(), "inspect", "--format={{.Os}}", image) == ""; {
 	case incomplete && (err == nil || !strings.Contains(err.Error(), "cannot export image")):
 		t.Errorf("with an incomplete image: %v", err)
 	case !incomplete:
 		must(t, err)
-		if got := c.docker(t, "inspect", "--format={{.Config.Labels.release}}", "skipped"); got != "1" {
+		if got := c.Docker(t, "inspect", "--format={{.Config.Labels.release}}", "skipped"); got != "1" {
 			t.Errorf("the container has release %q", got)
 		}
-		if _, err := c.cli.Output(manager.host, c.dir, "rmi", image); !strings.Contains(fmt.Sprint(err), "must force") {
+		if _, err := c.CLI.Output(manager.DaemonHost, c.Dir, "rmi", image); !strings.Contains(fmt.Sprint(err), "must force") {
 			t.Errorf("rmi of an image whose copy is used: %v", err)
 		}
-		c.docker(t, "rm", "skipped")
+		c.Docker(t, "rm", "skipped")
 	}
 
 	t.Log("a service follows the registry")
@@ -243,14 +243,14 @@ func (c *cluster) platforms(t *testing.T) {
 	foreign.Architecture = "s390x"
 	must(t, c.registry.Push(t.Context(), "both", "latest", foreign, c.image("native")))
 	image := registry.Host + "/both:latest"
-	c.dockerAt(t, c.nodes[0].Host(), "pull", "--platform", "linux/s390x", image)
+	c.DockerAt(t, c.Nodes[0].Host(), "pull", "--platform", "linux/s390x", image)
 	c.create(t, "both", "--mode", "global", "--with-registry-auth", "--no-resolve-image", image)
 	c.waitForRelease(t, "both", "native", 2)
 
 	t.Log("with the digest that the command line adds")
 	c.update(t, "both", "--with-registry-auth", "--update-parallelism=0", "--image", image)
 	eventually(t, func() error {
-		if state := c.docker(t, "service", "inspect", "--format", "{{.UpdateStatus}}", "both"); !strings.Contains(state, "completed") {
+		if state := c.Docker(t, "service", "inspect", "--format", "{{.UpdateStatus}}", "both"); !strings.Contains(state, "completed") {
 			return fmt.Errorf("the update is %s", state)
 		}
 		return nil
@@ -313,7 +313,7 @@ func (c *cluster) changedLogin(t *testing.T) {
 
 	t.Log("the remedy has resolved the name")
 	c.push(t, "login:2", "3")
-	c.docker(t, "service", "scale", "--detach", "login=2")
+	c.Docker(t, "service", "scale", "--detach", "login=2")
 	c.waitForRelease(t, "login", "2", 2)
 }
 
@@ -326,22 +326,22 @@ echo '{"ServerURL": "%[1]s", "Username": "%[2]s", "Secret": "%[3]s"}'
 func (c *cluster) credentialHelper(t *testing.T) {
 	installHelper := func() {
 		t.Helper()
-		path := filepath.Join(c.dir, "docker-credential-lab")
+		path := filepath.Join(c.Dir, "docker-credential-lab")
 		script := fmt.Appendf(nil, helperFormat, registry.Host, registry.User, c.registry.Password())
 		must(t, os.WriteFile(path+".new", script, 0o700))
 		must(t, os.Rename(path+".new", path))
 	}
 	installHelper()
-	config := filepath.Join(c.dir, "registry-config")
+	config := filepath.Join(c.Dir, "registry-config")
 	must(t, os.Mkdir(config, 0o700))
 	helpers := fmt.Appendf(nil, `{"credHelpers": {%q: "lab"}}`, registry.Host)
 	must(t, os.WriteFile(filepath.Join(config, "config.json"), helpers, 0o600))
-	for _, n := range c.nodes {
-		n.daemon.Stop(t)
-		n.daemon.Args = append(n.daemon.Args, "--registry-config", config)
-		n.start(t)
+	for _, n := range c.Nodes {
+		n.Daemon.Stop(t)
+		n.Daemon.Args = append(n.Daemon.Args, "--registry-config", config)
+		must(t, n.Start(t.Context()))
 	}
-	c.waitForNodes(t)
+	must(t, c.AwaitReady(t.Context()))
 
 	t.Log("without a stored login")
 	c.create(t, "helped", "--mode", "global", "--update-parallelism", "0", c.push(t, "helped:1", "1"))

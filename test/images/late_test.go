@@ -15,7 +15,7 @@ func (c *cluster) latePush(t *testing.T) {
 	first := c.waitForRelease(t, "late", "1", 1)
 
 	c.push(t, "late:latest", "2")
-	c.docker(t, "service", "scale", "--detach", "late=2")
+	c.Docker(t, "service", "scale", "--detach", "late=2")
 	running := c.waitForRelease(t, "late", "1", 2)
 	if running[0].id != first[0].id && running[1].id != first[0].id {
 		t.Errorf("the first task was replaced: %v, then %v", first, running)
@@ -27,6 +27,6 @@ func (c *cluster) crashAfterBadUpdate(t *testing.T) {
 	before := c.waitForRelease(t, "paused", "1", 1)
 	c.update(t, "paused", "--image", registry.Host+"/paused:typo")
 	c.waitForError(t, "paused", "paused:typo")
-	c.dockerAt(t, before[0].node.Host(), "rm", "--force", before[0].id)
+	c.DockerAt(t, before[0].node.Host(), "rm", "--force", before[0].id)
 	c.waitForRelease(t, "paused", "1", 1)
 }

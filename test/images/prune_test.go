@@ -16,7 +16,7 @@ func (c *cluster) classicPrune(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte("FROM scratch\nCOPY tiny /bin/tiny\n"), 0o600))
 	c.prune(t, func(t *testing.T, name, release string) {
 		t.Helper()
-		c.docker(t, "build", "--label", releaseLabel+"="+release, "-t", name, dir)
+		c.Docker(t, "build", "--label", releaseLabel+"="+release, "-t", name, dir)
 	})
 }
 
@@ -27,20 +27,20 @@ func (c *cluster) prune(t *testing.T, build func(t *testing.T, name, release str
 	}
 	c.create(t, "pruned", "--replicas=0", "--no-resolve-image", "of-service")
 	build(t, "of-service", "newer")
-	c.docker(t, "create", "--name", "on-worker", "--network", "none", "--env", "constraint:node=="+c.nodes[1].Name,
+	c.Docker(t, "create", "--name", "on-worker", "--network", "none", "--env", "constraint:node=="+c.Nodes[1].Name,
 		"of-container", "tiny", "sleep")
-	t.Cleanup(func() { c.docker(t, "rm", "on-worker") })
+	t.Cleanup(func() { c.Docker(t, "rm", "on-worker") })
 
 	for _, release := range []string{"of-service", "of-container", "unused"} {
-		out := c.docker(t, "image", "prune", "--all", "--force", "--filter", "label="+releaseLabel+"="+release)
+		out := c.Docker(t, "image", "prune", "--all", "--force", "--filter", "label="+releaseLabel+"="+release)
 		if strings.Contains(out, "deleted: ") != (release == "unused") {
 			t.Errorf("the prune of the image %s has answered:\n%s", release, out)
 		}
 	}
-	c.dockerAt(t, c.nodes[0].Host(), "image", "inspect", "of-container")
-	if left := c.docker(t, "images", "--quiet", "unused"); strings.TrimSpace(left) != "" {
+	c.DockerAt(t, c.Nodes[0].Host(), "image", "inspect", "of-container")
+	if left := c.Docker(t, "images", "--quiet", "unused"); strings.TrimSpace(left) != "" {
 		t.Errorf("the unused image %s is left", left)
 	}
-	c.docker(t, "service", "scale", "--detach", "pruned=1")
+	c.Docker(t, "service", "scale", "--detach", "pruned=1")
 	c.waitForRelease(t, "pruned", "of-service", 1)
 }

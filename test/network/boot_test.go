@@ -15,18 +15,18 @@ import (
 // powerCycle cuts the power of a machine, and boots it without skep and the engine.
 func (n *node) powerCycle(t *testing.T) {
 	t.Helper()
-	if err := n.cluster.lab.Crash(t.Context(), n.name); err != nil {
+	if err := n.cluster.Lab.Crash(t.Context(), n.Name); err != nil {
 		t.Fatal(err)
 	}
-	<-n.daemon.Done()
-	if err := n.cluster.lab.Boot(t.Context(), n.name); err != nil {
+	<-n.Daemon.Done()
+	if err := n.cluster.Lab.Boot(t.Context(), n.Name); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func (n *node) startEngine(t *testing.T) {
 	t.Helper()
-	if err := n.cluster.lab.Start(t.Context(), n.name); err != nil {
+	if err := n.cluster.Lab.Start(t.Context(), n.Name); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -34,11 +34,11 @@ func (n *node) startEngine(t *testing.T) {
 // loseState restarts skep with an empty state directory.
 func (n *node) loseState(t *testing.T) {
 	t.Helper()
-	n.daemon.Stop(t)
-	if err := os.RemoveAll(filepath.Join(n.cluster.dir, n.name)); err != nil {
+	n.Daemon.Stop(t)
+	if err := os.RemoveAll(filepath.Join(n.cluster.Dir, n.Name)); err != nil {
 		t.Fatal(err)
 	}
-	n.daemon.Start(t)
+	n.Daemon.Start(t)
 }
 
 // awaitOutput waits until a command succeeds and prints want.
@@ -55,7 +55,7 @@ func awaitOutput(t *testing.T, want string, command func(...string) result, args
 
 func (n *node) runIdle(t *testing.T, name string, flags ...string) {
 	t.Helper()
-	line := append([]string{"run", "-d", "--name", name, "--stop-timeout", "1", "-e", "constraint:node==" + n.name},
+	line := append([]string{"run", "-d", "--name", name, "--stop-timeout", "1", "-e", "constraint:node==" + n.Name},
 		flags...)
 	n.docker(append(line, image, "tiny", "sleep")...).ok(t)
 }
@@ -102,10 +102,10 @@ func TestBoot_restartsContainersWhenTheManagerIsUnlocked(t *testing.T) {
 	n.docker("stop", "stopped").ok(t)
 
 	n.powerCycle(t)
-	n.daemon.Start(t)
+	n.Daemon.Start(t)
 	n.startEngine(t)
 	awaitOutput(t, "The container fixed cannot be restarted", n.docker, "info", "-f", "{{.Warnings}}")
-	n.shell("echo " + key + " | " + s.cli + " -H " + n.host + " swarm unlock").ok(t)
+	n.shell("echo " + key + " | " + s.CLI.Path + " -H " + n.DaemonHost + " swarm unlock").ok(t)
 	n.awaitAddress(t, "fixed", "10.7.0.77")
 	n.awaitAddress(t, "failing", "10.7.0.")
 	awaitOutput(t, "running", n.engine, "inspect", "-f", "{{.State.Status}}", "sidecar")
@@ -119,7 +119,7 @@ func TestBoot_restartsContainersIfSkepIsMinutesLate(t *testing.T) {
 	n.runIdle(t, "fixed", "--network", "net", "--restart", "always", "--ip", "10.7.0.77")
 	n.powerCycle(t)
 	n.startEngine(t) // it answers when it has given up on skep
-	n.daemon.Start(t)
+	n.Daemon.Start(t)
 	n.awaitAddress(t, "fixed", "10.7.0.77")
 }
 
@@ -129,7 +129,7 @@ func TestLostState_adoptsContainersAndVolumesAndRemovesTasks(t *testing.T) {
 	create := []string{"network", "create", "-d", "overlay", "--attachable", "--subnet", "10.7.0.0/24", "net"}
 	mgr.docker(create...).ok(t)
 	flags := []string{"--network", "net", "--mount", "source=data,target=/data", "--constraint",
-		"node.hostname==" + n.name}
+		"node.hostname==" + n.Name}
 	mgr.docker(serviceLine("db", false, []string{"serve"}, flags...)...).ok(t)
 	n.runIdle(t, n.containerName("solo"), "--network", "net", "--ip", "10.7.0.77")
 	mgr.runIdle(t, mgr.containerName("probe"), "--network", "net")
@@ -169,13 +169,13 @@ func TestMovedContainer_keepsItsAddressAndIsNotRestarted(t *testing.T) {
 	mgr, n := s.nodes[0], s.nodes[1]
 	mgr.docker("network", "create", "-d", "overlay", "--attachable", "--subnet", "10.7.0.0/24", "net").ok(t)
 	mgr.docker("run", "-d", "--name", "cache", "--network", "net", "--ip", "10.7.0.77", "--restart", "always",
-		"-e", "reschedule:on-node-failure", "-e", "constraint:node==~"+n.name, image, "tiny", "sleep").ok(t)
+		"-e", "reschedule:on-node-failure", "-e", "constraint:node==~"+n.Name, image, "tiny", "sleep").ok(t)
 	mgr.runIdle(t, mgr.containerName("probe"), "--network", "net")
 	n.awaitAddress(t, "cache", "10.7.0.77")
 	mgr.awaitName(t, "probe", "cache", "10.7.0.77")
 	n.powerCycle(t)
 	mgr.awaitAddress(t, "cache", "10.7.0.77")
-	n.daemon.Start(t)
+	n.Daemon.Start(t)
 	n.startEngine(t)
 	eventually(t, func() error {
 		if running := n.engine("ps", "-q").ok(t); running != "" {

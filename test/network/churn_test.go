@@ -120,7 +120,7 @@ func (c *faultTest) killContainer(t *testing.T) string {
 	}
 	task := slices.Sorted(maps.Keys(tasks))[0]
 	for _, n := range c.nodes {
-		if n.name == tasks[task] {
+		if n.Name == tasks[task] {
 			n.engine("kill", task).ok(t)
 		}
 	}
@@ -154,9 +154,9 @@ func (c *faultTest) outage() time.Duration {
 func (c *faultTest) duringOutage(t *testing.T, n *node) string {
 	t.Helper()
 	end := time.After(c.outage())
-	c.manager = c.managers[0]
-	if n == c.manager {
-		c.manager = c.managers[1]
+	c.Manager = c.managers[0].Node
+	if n.Node == c.Manager {
+		c.Manager = c.managers[1].Node
 	}
 	name := c.anyService()
 	c.wanted[name] = 1 + c.wanted[name]%4
@@ -169,26 +169,26 @@ func (c *faultTest) duringOutage(t *testing.T, n *node) string {
 
 func (c *faultTest) disconnect(t *testing.T) string {
 	n, began := c.nodes[c.rand.IntN(len(c.nodes))], time.Now()
-	if err := c.lab.Cut(t.Context(), n.name); err != nil {
+	if err := c.Lab.Cut(t.Context(), n.Name); err != nil {
 		t.Fatal(err)
 	}
 	also := c.duringOutage(t, n)
-	if err := c.lab.Reconnect(t.Context(), n.name); err != nil {
+	if err := c.Lab.Reconnect(t.Context(), n.Name); err != nil {
 		t.Fatal(err)
 	}
-	return fmt.Sprintf("%s was cut off for %s%s", n.name, time.Since(began).Round(time.Second), also)
+	return fmt.Sprintf("%s was cut off for %s%s", n.Name, time.Since(began).Round(time.Second), also)
 }
 
 func (c *faultTest) powerCut(t *testing.T, n *node) string {
 	began := time.Now()
-	if err := c.lab.Crash(t.Context(), n.name); err != nil {
+	if err := c.Lab.Crash(t.Context(), n.Name); err != nil {
 		t.Fatal(err)
 	}
-	<-n.daemon.Done()
+	<-n.Daemon.Done()
 	also := c.duringOutage(t, n)
 	n.boot(t)
 	eventually(t, func() error { return n.engine("start", n.containerName("probe")).asError() })
-	return fmt.Sprintf("%s had no power for %s%s", n.name, time.Since(began).Round(time.Second), also)
+	return fmt.Sprintf("%s had no power for %s%s", n.Name, time.Since(began).Round(time.Second), also)
 }
 
 // boot starts skep beside the machine's engine, not after it: an engine with
@@ -198,13 +198,13 @@ func (n *node) boot(t *testing.T) {
 	eventually(t, func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		if err := n.cluster.lab.Start(ctx, n.name); err != nil && ctx.Err() == nil {
+		if err := n.cluster.Lab.Start(ctx, n.Name); err != nil && ctx.Err() == nil {
 			return err
 		}
 		return n.shell("pidof dockerd").asError()
 	})
-	n.daemon.Start(t)
-	if err := n.cluster.lab.Start(t.Context(), n.name); err != nil {
+	n.Daemon.Start(t)
+	if err := n.cluster.Lab.Start(t.Context(), n.Name); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -214,7 +214,7 @@ func (n *node) boot(t *testing.T) {
 func (c *faultTest) waitForConvergence(t *testing.T, after string) {
 	t.Helper()
 	began := time.Now()
-	c.waitForNodes(t)
+	must(t, c.AwaitReady(t.Context()))
 	var truth map[string]string
 	var since time.Time // when truth last changed
 	late := false
@@ -281,11 +281,11 @@ func (c *faultTest) checkAnswers(t *testing.T, truth map[string]string) error {
 				r := rows[name]
 				for _, a := range slices.Concat(r.answers, r.taskAnswers) {
 					if !strings.HasPrefix(a, name+".") && !strings.HasPrefix(a, "error:") {
-						t.Errorf("on %s, a request to %s was answered by %s: %+v", n.name, name, a, r)
+						t.Errorf("on %s, a request to %s was answered by %s: %+v", n.Name, name, a, r)
 					}
 				}
 				if why := r.diff(name, truth); why != "" {
-					all = append(all, fmt.Errorf("on %s: %s", n.name, why))
+					all = append(all, fmt.Errorf("on %s: %s", n.Name, why))
 				}
 			}
 			wrong[i] = errors.Join(all...)
@@ -346,9 +346,9 @@ func (c *faultTest) baseline(t *testing.T) map[string]string {
 func (c *faultTest) kernelState() map[string]string {
 	all := map[string]string{}
 	for _, n := range c.nodes {
-		all[n.name] = n.shell(kernelStateScript).String() +
+		all[n.Name] = n.shell(kernelStateScript).String() +
 			"\nnetworks: " + strings.ReplaceAll(n.engine("network", "ls", "--format", "{{.Name}}").out, "docker_gwbridge\n", "")
-		_, all[n.name], _ = strings.Cut(all[n.name], "\nstdout: ")
+		_, all[n.Name], _ = strings.Cut(all[n.Name], "\nstdout: ")
 	}
 	return all
 }
@@ -363,8 +363,8 @@ func (c *faultTest) checkCleanup(t *testing.T, before map[string]string) {
 		}
 	}
 	for _, n := range c.nodes {
-		if before[n.name] != after[n.name] {
-			t.Errorf("%s still has kernel state of removed services. Before:\n%s\nAfter:\n%s", n.name, before[n.name], after[n.name])
+		if before[n.Name] != after[n.Name] {
+			t.Errorf("%s still has kernel state of removed services. Before:\n%s\nAfter:\n%s", n.Name, before[n.Name], after[n.Name])
 		}
 	}
 }

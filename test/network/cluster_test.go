@@ -4,21 +4,19 @@ package network_test
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/harness"
 	"github.com/skep/skep/test/programs"
 )
 
@@ -35,22 +33,16 @@ const (
 // testCluster is a swarm and an external client on its LAN. The first node is a
 // manager.
 type testCluster struct {
-	lab       *lab.Lab
-	dir       string // its path is short enough for unix sockets
-	cli       string
+	*harness.Swarm
 	clientExe string // path of the program tiny, which runs on the LAN
 	nodes     []*node
-	manager   *node // the manager that commands are sent to; nil: the first node
 }
 
 // node is a machine with an engine and a skep daemon.
 type node struct {
+	*harness.Node
 	cluster *testCluster
-	daemon  *labtest.Process
-	name    string
 	addr    string
-	host    string // in the form of DOCKER_HOST
-	socket  string // the engine's unix socket
 }
 
 // newCluster starts a swarm with the given number of machines; init holds flags
@@ -59,7 +51,7 @@ type node struct {
 func newCluster(t *testing.T, machines, managers int, init ...string) *testCluster {
 	t.Helper()
 	s := newMachines(t, machines)
-	s.formSwarm(t, managers, init...)
+	must(t, s.Form(t.Context(), managers, init...))
 	return s
 }
 
@@ -68,115 +60,26 @@ func newMachines(t *testing.T, machines int) *testCluster {
 	t.Helper()
 	t.Parallel()
 	labtest.Skip(t)
-	clis := labtest.CLIs()
-	if len(clis) == 0 {
-		t.Fatal("there is no docker command line in PATH")
-	}
-	dir, err := os.MkdirTemp("", "nw")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	exe := labtest.Binary(t)
-	s := &testCluster{dir: dir, cli: clis[0].Path, clientExe: programs.Tiny(t)}
-	s.lab = labtest.Up(t, lab.Config{Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, image)}}, machines)
+	s := &testCluster{clientExe: programs.Tiny(t)}
+	s.Swarm = harness.Machines(t, lab.Config{Images: []string{programs.TinyImage(t, image)}}, machines)
+	s.AddFlags("--log-level", "debug")
 	s.serveOnLAN(t, "unnamed", ":53") // the machines' DNS server for external names
-	for _, m := range s.lab.Machines() {
-		s.nodes = append(s.nodes, s.newNode(t, exe, m))
+	for _, n := range s.Nodes {
+		s.nodes = append(s.nodes, &node{Node: n, cluster: s, addr: n.Addr.String()})
 	}
+	must(t, s.StartDaemons(t.Context()))
 	return s
 }
 
-// formSwarm makes a swarm of all nodes, of which the first ones are managers.
-func (s *testCluster) formSwarm(t *testing.T, managers int, init ...string) {
+func must(t *testing.T, err error) {
 	t.Helper()
-	mgr := s.nodes[0]
-	mgr.docker(append([]string{"swarm", "init", "--advertise-addr", mgr.addr}, init...)...).ok(t)
-	for i, n := range s.nodes[1:] {
-		role := "worker"
-		if i+1 < managers {
-			role = "manager"
-		}
-		token := mgr.docker("swarm", "join-token", "-q", role).ok(t)
-		n.docker("swarm", "join", "--advertise-addr", n.addr, "--token", token, mgr.addr+":2377").ok(t)
-	}
-	s.waitForNodes(t)
-}
-
-func (s *testCluster) newNode(t *testing.T, exe string, m lab.Machine) *node {
-	t.Helper()
-	n := &node{cluster: s, name: m.Name, addr: m.Addr.String(), host: "unix://" + filepath.Join(s.dir, m.Name+".sock"), socket: m.Socket}
-	n.daemon = &labtest.Process{
-		Lab: s.lab, In: n.name, Exe: exe, Log: filepath.Join(s.dir, n.name+".log"),
-		Args: []string{"daemon", "--state-dir", filepath.Join(s.dir, n.name), "-H", n.host, "--log-level", "debug"},
-	}
-	t.Cleanup(func() {
-		n.daemon.Stop(t)
-		if t.Failed() || os.Getenv(logDirVar) != "" {
-			keepLog(t, n)
-		}
-	})
-	n.daemon.Start(t)
-	eventually(t, func() error { return labtest.Get(n.host, "/_ping", nil) })
-	return n
-}
-
-// logDirVar is an environment variable: the directory in which to keep the nodes'
-// logs. If it is empty, a failed test prints the last lines of each log.
-const logDirVar = "SKEP_TEST_LOGS"
-
-// keepLog keeps a node's log, or prints its last lines if the test failed.
-func keepLog(t *testing.T, n *node) {
-	dir := os.Getenv(logDirVar)
-	if dir == "" {
-		t.Logf("last log lines of %s (%s=DIR keeps the whole log):\n%s", n.name, logDirVar, n.daemon.Tail(2000))
-		return
-	}
-	text, err := os.ReadFile(n.daemon.Log)
-	if err == nil {
-		path := filepath.Join(dir, t.Name()+"-"+n.name+".log")
-		err = errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, text, 0o600))
-	}
 	if err != nil {
-		t.Log(err)
+		t.Fatal(err)
 	}
 }
 
 // currentManager returns the manager that commands are sent to.
-func (s *testCluster) currentManager() *node { return cmp.Or(s.manager, s.nodes[0]) }
-
-// waitForNodes waits until a manager reports all nodes as ready.
-func (s *testCluster) waitForNodes(t *testing.T) {
-	t.Helper()
-	eventually(t, func() error {
-		for _, n := range s.nodes {
-			if err := labtest.Get(n.host, "/_ping", nil); err != nil {
-				return err
-			}
-		}
-		var nodes []struct{ Status struct{ State string } }
-		if err := labtest.Get(s.currentManager().host, "/nodes", &nodes); err != nil {
-			return err
-		}
-		ready := 0
-		for _, n := range nodes {
-			if n.Status.State == "ready" {
-				ready++
-			}
-		}
-		if ready != len(s.nodes) {
-			return fmt.Errorf("%d nodes are ready, want %d", ready, len(s.nodes))
-		}
-		return nil
-	})
-}
-
-// kill ends the daemon with SIGKILL.
-func (n *node) kill(t *testing.T) {
-	t.Helper()
-	n.daemon.Signal(t, syscall.SIGKILL)
-	<-n.daemon.Done()
-}
+func (s *testCluster) currentManager() *node { return s.nodes[slices.Index(s.Nodes, s.Manager)] }
 
 // eventually retries check until it returns nil.
 func eventually(t *testing.T, check func() error) {
@@ -194,24 +97,24 @@ type result struct {
 }
 
 // docker runs the docker command line against a node.
-func (n *node) docker(args ...string) result { return n.dockerAt(n.host, args...) }
+func (n *node) docker(args ...string) result { return n.dockerAt(n.DaemonHost, args...) }
 
 // engine runs it against the node's own engine, bypassing skep.
-func (n *node) engine(args ...string) result { return n.dockerAt("unix://"+n.socket, args...) }
+func (n *node) engine(args ...string) result { return n.dockerAt("unix://"+n.Socket, args...) }
 
 func (n *node) dockerAt(host string, args ...string) result {
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
 	began := time.Now()
 	out, complaint, err := labtest.RunDocker(func() *exec.Cmd { return n.dockerCommand(ctx, host, args...) })
-	return newResult(n.name+"$ docker "+strings.Join(args, " "), time.Since(began), out, complaint, err)
+	return newResult(n.Name+"$ docker "+strings.Join(args, " "), time.Since(began), out, complaint, err)
 }
 
 func (n *node) dockerCommand(ctx context.Context, host string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, n.cluster.cli, args...)
+	cmd := exec.CommandContext(ctx, n.cluster.CLI.Path, args...)
 	cmd.Env = []string{
-		"PATH=" + os.Getenv("PATH"), "HOME=" + n.cluster.dir, "LANG=C.UTF-8", "DOCKER_HOST=" + host,
-		"DOCKER_CONFIG=" + n.cluster.dir + "/config", "DOCKER_CLI_HINTS=false",
+		"PATH=" + os.Getenv("PATH"), "HOME=" + n.cluster.Dir, "LANG=C.UTF-8", "DOCKER_HOST=" + host,
+		"DOCKER_CONFIG=" + n.cluster.Dir + "/config", "DOCKER_CLI_HINTS=false",
 		"GOMAXPROCS=1", // reduces the CPU time of each command by a third
 	}
 	cmd.WaitDelay = 2 * time.Second
@@ -222,20 +125,20 @@ func (n *node) dockerCommand(ctx context.Context, host string, args ...string) *
 func (n *node) shell(line string) result {
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
-	return run(n.name+"# "+line, n.cluster.lab.Command(ctx, n.name, "sh", "-c", line))
+	return run(n.Name+"# "+line, n.cluster.Lab.Command(ctx, n.Name, "sh", "-c", line))
 }
 
 // fromClient runs tiny on the LAN.
 func (s *testCluster) fromClient(args ...string) result {
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
-	return run("visitor$ tiny "+strings.Join(args, " "), s.lab.Command(ctx, lab.Hub, s.clientExe, args...))
+	return run("visitor$ tiny "+strings.Join(args, " "), s.Lab.Command(ctx, lab.Hub, s.clientExe, args...))
 }
 
 // serveOnLAN runs tiny as a server on the LAN until the test ends.
 func (s *testCluster) serveOnLAN(t *testing.T, args ...string) {
 	t.Helper()
-	cmd := s.lab.Command(context.Background(), lab.Hub, s.clientExe, args...)
+	cmd := s.Lab.Command(context.Background(), lab.Hub, s.clientExe, args...)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -353,7 +256,7 @@ func serviceLine(name string, detach bool, command []string, args ...string) []s
 // tasks returns the running tasks of the services that should run: the node of
 // each, by task name.
 func (s *testCluster) tasks(services ...string) (map[string]string, error) {
-	tasks, err := labtest.Tasks(s.currentManager().host, services...)
+	tasks, err := labtest.Tasks(s.currentManager().DaemonHost, services...)
 	all := map[string]string{}
 	for _, task := range tasks {
 		if task.State == "running" {
@@ -365,7 +268,7 @@ func (s *testCluster) tasks(services ...string) (map[string]string, error) {
 
 // containerName returns the name of a container on this node: names must be unique in
 // the swarm.
-func (n *node) containerName(container string) string { return container + "-" + n.name }
+func (n *node) containerName(container string) string { return container + "-" + n.Name }
 
 // container starts an idle container on the node, which is removed when the test
 // ends.
@@ -373,7 +276,7 @@ func (n *node) container(t *testing.T, container string, args ...string) {
 	t.Helper()
 	name := n.containerName(container)
 	// The machines' resolvers wait for a second, which is too short when the processors are busy.
-	n.docker(append(append([]string{"run", "-d", "--name", name, "-e", "constraint:node==" + n.name, "--dns-option", "timeout:5"}, args...), image, "tiny", "sleep")...).ok(t)
+	n.docker(append(append([]string{"run", "-d", "--name", name, "-e", "constraint:node==" + n.Name, "--dns-option", "timeout:5"}, args...), image, "tiny", "sleep")...).ok(t)
 	t.Cleanup(func() { n.engine("rm", "-f", name) })
 }
 
@@ -392,14 +295,14 @@ type traffic struct {
 // per second.
 func (s *testCluster) trafficFromLAN(t *testing.T, rate int, urls ...string) *traffic {
 	t.Helper()
-	return newTraffic(t, "the LAN", s.lab.Command(context.Background(), lab.Hub, s.clientExe, append([]string{"load", fmt.Sprint(rate)}, urls...)...))
+	return newTraffic(t, "the LAN", s.Lab.Command(context.Background(), lab.Hub, s.clientExe, append([]string{"load", fmt.Sprint(rate)}, urls...)...))
 }
 
 // trafficFrom does the same from a container on the node.
 func (n *node) trafficFrom(t *testing.T, container string, rate int, urls ...string) *traffic {
 	t.Helper()
 	args := append([]string{"exec", "-i", n.containerName(container), "tiny", "load", fmt.Sprint(rate)}, urls...)
-	return newTraffic(t, container+" on "+n.name, n.dockerCommand(context.Background(), "unix://"+n.socket, args...))
+	return newTraffic(t, container+" on "+n.Name, n.dockerCommand(context.Background(), "unix://"+n.Socket, args...))
 }
 
 func newTraffic(t *testing.T, from string, cmd *exec.Cmd) *traffic {

@@ -14,7 +14,7 @@ import (
 func (n *node) program(t *testing.T, ask string, args ...string) *labtest.Process {
 	t.Helper()
 	s := n.cluster
-	p := &labtest.Process{Lab: s.lab, In: n.name, Exe: s.clientExe, Args: args, Log: t.TempDir() + "/log"}
+	p := &labtest.Process{Lab: s.Lab, In: n.Name, Exe: s.clientExe, Args: args, Log: t.TempDir() + "/log"}
 	p.Start(t)
 	t.Cleanup(func() { p.Stop(t) })
 	eventually(t, func() error { return n.shell(s.clientExe + " " + ask).asError() })
@@ -34,18 +34,18 @@ func TestPublishedPort_leavesAProgramOfTheMachineItsAddresses(t *testing.T) {
 
 	flags := []string{"-p", "22:80", "-p", "53:53/udp", "-p", "8080:80", "--constraint", "node.role==worker"}
 	created := mgr.docker(serviceLine("git", true, []string{"serve"}, flags...)...)
-	if !strings.Contains(created.err, "port 8080/tcp is in use on "+mgr.name) {
+	if !strings.Contains(created.err, "port 8080/tcp is in use on "+mgr.Name) {
 		t.Errorf("want a warning: %s", created)
 	}
 	// Only the kernel passes the client's address on, so this waits until the rules are written.
 	awaitOutput(t, s.lanAddress(t), s.fromClient, "get", "http://"+worker.addr+":8080/client")
-	answers(worker, "22", "hello from "+worker.name)
-	s.fromClient("udpget", worker.addr+":53").wantOutput(t, "hello from "+worker.name)
+	answers(worker, "22", "hello from "+worker.Name)
+	s.fromClient("udpget", worker.addr+":53").wantOutput(t, "hello from "+worker.Name)
 	answers(mgr, "22", "hello from git.1")
 	answers(mgr, "8080", "hello from git.1")
-	mgr.shell(s.clientExe+" get http://127.0.0.1:8080/").wantOutput(t, "hello from "+mgr.name)
+	mgr.shell(s.clientExe+" get http://127.0.0.1:8080/").wantOutput(t, "hello from "+mgr.Name)
 
-	conflict := "port 22/tcp is in use on " + worker.name
+	conflict := "port 22/tcp is in use on " + worker.Name
 	info := []string{"info", "--format", "{{.Warnings}}"}
 	awaitOutput(t, conflict, mgr.docker, "service", "ps", "--no-trunc", "git")
 	mgr.docker(info...).wantOutput(t, conflict)
@@ -54,13 +54,13 @@ func TestPublishedPort_leavesAProgramOfTheMachineItsAddresses(t *testing.T) {
 	}
 
 	// As in a reboot, skep starts before one program. As in an upgrade, another is on a port that is forwarded.
-	worker.daemon.Stop(t)
+	worker.Daemon.Stop(t)
 	sshd.Stop(t)
 	worker.program(t, "get http://127.0.0.1:8080/", "serve", ":8080")
-	worker.daemon.Start(t)
+	worker.Daemon.Start(t)
 	answers(worker, "22", "hello from git.1")
 	worker.program(t, "get http://127.0.0.1:22/", "serve", ":22")
-	answers(worker, "22", "hello from "+worker.name)
+	answers(worker, "22", "hello from "+worker.Name)
 	answers(worker, "8080", "hello from git.1")
 
 	mgr.docker("service", "rm", "git").ok(t)

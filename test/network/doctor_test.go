@@ -45,7 +45,7 @@ func (w networkTest) swarmDoctor(t *testing.T) {
 // checkDiagnosis returns an error unless skep doctor reports exactly these faults from n2 to n3. Without faults,
 // it must find nothing at all.
 func (w networkTest) checkDiagnosis(t *testing.T, faults []pathFault) error {
-	cmd := exec.CommandContext(t.Context(), labtest.Binary(t), "doctor", "--json", "-H", w.currentManager().host)
+	cmd := exec.CommandContext(t.Context(), labtest.Binary(t), "doctor", "--json", "-H", w.currentManager().DaemonHost)
 	r := run("$ skep doctor --json", cmd)
 	var report struct{ Findings []finding.Finding }
 	if err := json.Unmarshal([]byte(r.out), &report); err != nil || (r.code != 0) != (len(report.Findings) > 0) {

@@ -11,8 +11,8 @@ import (
 func (w networkTest) startOfEndedTask(t *testing.T) {
 	manager := w.currentManager()
 	for _, n := range w.nodes[:2] { // the manager and a worker
-		service := "once-" + n.name
-		w.service(t, service, "--restart-condition", "none", "--constraint", "node.hostname=="+n.name)
+		service := "once-" + n.Name
+		w.service(t, service, "--restart-condition", "none", "--constraint", "node.hostname=="+n.Name)
 		id := n.engine("ps", "--quiet", "--filter", "name="+service).ok(t)
 		manager.docker("start", id).ok(t) // it runs, so nothing happens
 		manager.docker("restart", id).wantError(t, "a restart would end the task")

@@ -26,12 +26,12 @@ func (w networkTest) fixedAddresses(t *testing.T) {
 			return fmt.Errorf("the name resolves to %v, and the container has %v", got, own)
 		}
 		// In a new container, since a neighbor cache may have the former MAC address of the IPv6 address.
-		return client.docker("run", "--rm", "-e", "constraint:node=="+client.name, "--network", "fixed",
+		return client.docker("run", "--rm", "-e", "constraint:node=="+client.Name, "--network", "fixed",
 			image, "tiny", "get", "http://"+net.JoinHostPort(own[1], "80")+"/client").asError()
 	}
 	// Each case needs the addresses that the one before has released.
 	for _, flags := range []string{"--ip 10.79.0.99", "--ip 10.79.0.99 --ip6 fd77:2::99", "--ip6 fd77:2::99"} {
-		run := "run -d --name " + name + " -e constraint:node==" + server.name + " --network fixed " + flags
+		run := "run -d --name " + name + " -e constraint:node==" + server.Name + " --network fixed " + flags
 		server.docker(strings.Fields(run + " " + image + " tiny serve :80")...).ok(t)
 		eventually(t, reachable)
 		server.docker("restart", "-t", "0", name).ok(t)

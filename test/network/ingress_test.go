@@ -12,7 +12,7 @@ func TestIngress_worksWithAnInvalidMTUAndAfterItsRouteWasReplaced(t *testing.T) 
 	s := newCluster(t, 2, 1)
 	n, worker := s.nodes[0], s.nodes[1]
 	n.docker("network", "create", "-d", "overlay", invalidMTU, "net").wantError(t, "no MTU between 576 and 65535")
-	n.shell("echo y | docker -H " + n.host + " network rm ingress").ok(t)
+	n.shell("echo y | docker -H " + n.DaemonHost + " network rm ingress").ok(t)
 	n.docker("network", "create", "-d", "overlay", "--ingress", invalidMTU, "ingress").ok(t)
 	flags := []string{"--publish", "8080:80", "--constraint", "node.role==worker"}
 	n.docker(serviceLine("web", false, []string{"serve"}, flags...)...).ok(t)

@@ -29,7 +29,7 @@ func TestSubnets_avoidThoseOfEveryMachine(t *testing.T) {
 	}
 	mgr.shell("ip address add 10.0.0.9/23 dev eth0 && ip route add 10.255.7.0/24 via " + gateway).ok(t)
 	worker.shell("ip route add 10.0.2.0/23 via " + gateway).ok(t)
-	s.formSwarm(t, 1)
+	must(t, s.Form(t.Context(), 1))
 	wantApart("ingress", "10.255.7.0/24")
 	mgr.docker("network", "create", "-d", "overlay", "--attachable", "first").ok(t)
 	wantApart("first", "10.0.0.0/22")
@@ -38,7 +38,7 @@ func TestSubnets_avoidThoseOfEveryMachine(t *testing.T) {
 	worker.runIdle(t, "idle", "--network", "first")
 	worker.shell("ip route add 10.0.0.0/16 via " + gateway).ok(t)
 	awaitOutput(t, "of the network first overlaps 10.0.0.0/16", worker.docker, "info", "-f", "{{.Warnings}}")
-	awaitOutput(t, "10.0.0.0/16", mgr.docker, "node", "inspect", worker.name)
+	awaitOutput(t, "10.0.0.0/16", mgr.docker, "node", "inspect", worker.Name)
 	mgr.docker("network", "create", "-d", "overlay", "second").ok(t)
 	wantApart("second", "10.0.0.0/16")
 }
@@ -49,11 +49,11 @@ func TestPurge_removesTablesRulesInterfacesAndRoutes(t *testing.T) {
 	// The sockets are those of the tunnels, which must not outlive the table that guards them.
 	const listAll = "{ nft list tables; iptables-save; ip6tables-save; ip -brief link; ip route; ip -6 route; " +
 		"ss -lun; grep ' /run/' /proc/mounts; } | grep -E 'skep|fd73:|:(4799|4800|4801) ' || true"
-	s.formSwarm(t, 1)
+	must(t, s.Form(t.Context(), 1))
 	n.docker("network", "create", "-d", "overlay", "--opt", "encrypted", "private").ok(t)
 	n.docker(serviceLine("web", false, []string{"serve"}, "--network", "private", "--publish", "8080:80")...).ok(t)
 	s.awaitKernelForwarding(t, n.addr)
-	n.daemon.Stop(t)
+	n.Daemon.Stop(t)
 	for _, part := range []string{"ip skep", "inet skep-wire", "skep: published ports", "skep0", "fd73:", ":4800"} {
 		n.shell(listAll).wantOutput(t, part)
 	}
@@ -95,17 +95,17 @@ func TestAddress_ofAWorkerChangesAndItsTunnelsFollow(t *testing.T) {
 	move()
 	check()
 
-	worker.daemon.Stop(t)
+	worker.Daemon.Stop(t)
 	move()
-	worker.daemon.Start(t)
+	worker.Daemon.Start(t)
 	check()
 
 	// The worker advertises an address that it does not have, and the manager's machine does a NAT router's work.
 	public := netip.MustParseAddr(worker.addr).Next().String()
 	mgr.shell(fmt.Sprintf("iptables -t nat -A OUTPUT -d %s -j DNAT --to %s", public, worker.addr)).ok(t)
-	worker.daemon.Stop(t)
-	worker.daemon.Args = append(worker.daemon.Args, "--advertise-addr", public, "--hostname", "cloud")
-	worker.daemon.Start(t)
+	worker.Daemon.Stop(t)
+	worker.Daemon.Args = append(worker.Daemon.Args, "--advertise-addr", public, "--hostname", "cloud")
+	worker.Daemon.Start(t)
 	eventually(t, func() error { return mgr.docker("node", "inspect", "cloud").asError() })
 	check()
 }
@@ -114,14 +114,14 @@ func TestPartition_betweenAManagerAndTheLeaderKeepsItsTasks(t *testing.T) {
 	longtest.Only(t)
 	s := newCluster(t, 3, 3)
 	leader, cut, third := s.nodes[0], s.nodes[1], s.nodes[2]
-	leader.docker(serviceLine("db", false, []string{"serve"}, "--constraint", "node.hostname=="+cut.name)...).ok(t)
+	leader.docker(serviceLine("db", false, []string{"serve"}, "--constraint", "node.hostname=="+cut.Name)...).ok(t)
 	leader.docker("node", "inspect", "-f", "{{.ManagerStatus.Leader}}", "self").wantOutput(t, "true")
 	task := third.docker("service", "ps", "-q", "db").ok(t)
 	cut.shell("iptables -I INPUT -s " + leader.addr + " -j DROP").ok(t)
 	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
 		if now := third.docker("service", "ps", "-q", "-f", "desired-state=running", "db").ok(t); now != task {
-			t.Fatalf("the task %s was given up although its node reaches %s", task, third.name)
+			t.Fatalf("the task %s was given up although its node reaches %s", task, third.Name)
 		}
 	}
-	s.awaitDoctor(t, 1, "does not reach the manager "+cut.name)
+	s.awaitDoctor(t, 1, "does not reach the manager "+cut.Name)
 }

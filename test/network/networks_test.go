@@ -101,7 +101,7 @@ func (w networkTest) nodesOf(t *testing.T, service string) (with, without []*nod
 	}
 	on := slices.Collect(maps.Values(tasks))
 	for _, n := range w.nodes {
-		if slices.Contains(on, n.name) {
+		if slices.Contains(on, n.Name) {
 			with = append(with, n)
 		} else {
 			without = append(without, n)
@@ -119,7 +119,7 @@ func (w networkTest) serviceDiscovery(t *testing.T) {
 		}
 		for name, row := range all {
 			if len(row.addresses) != 1 || len(row.answers) != 1 || !strings.HasPrefix(row.answers[0], serviceOf[name]+".") {
-				t.Errorf("on %s, %s is %+v", n.name, name, row)
+				t.Errorf("on %s, %s is %+v", n.Name, name, row)
 			}
 		}
 	}
@@ -144,7 +144,7 @@ func (w networkTest) inTask(t *testing.T, service string, args ...string) func(i
 	}
 	for task, on := range tasks {
 		if strings.HasPrefix(task, service+".1.") {
-			i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == on })
+			i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.Name == on })
 			r := w.nodes[i].engine(append([]string{"exec", task, "tiny"}, args...)...)
 			return func(is func(string) bool, sentence string) {
 				t.Helper()
@@ -170,7 +170,7 @@ func (w networkTest) virtualIP(t *testing.T) {
 			t.Fatal(err)
 		}
 		if row := rows["web"]; !sameElements(row.answers, all) || !sameElements(row.taskAnswers, all) || len(row.tasks) != 2 {
-			t.Errorf("on %s web is %+v, want %v", n.name, row, all)
+			t.Errorf("on %s web is %+v, want %v", n.Name, row, all)
 		}
 		// Each task can be resolved by its own name, which contains its ID.
 		n.in("probe", "get", "http://"+all[0]+"/").wantOutput(t, "hello from "+all[0])
@@ -185,7 +185,7 @@ func (w networkTest) roundRobin(t *testing.T) {
 			t.Fatal(err)
 		}
 		if row := rows["rr"]; len(row.addresses) != 3 || !sameElements(row.addresses, row.tasks) || len(row.answers) != 3 {
-			t.Errorf("on %s rr is %+v", n.name, row)
+			t.Errorf("on %s rr is %+v", n.Name, row)
 		}
 	}
 }
@@ -193,7 +193,7 @@ func (w networkTest) roundRobin(t *testing.T) {
 func (w networkTest) attachable(t *testing.T) {
 	_, without := w.nodesOf(t, "web")
 	for _, n := range append(without, w.nodes[0]) {
-		there := []string{"run", "--rm", "-e", "constraint:node==" + n.name}
+		there := []string{"run", "--rm", "-e", "constraint:node==" + n.Name}
 		n.docker(append(there, "--network", "webnet", image, "tiny", "get", "http://web/")...).wantOutput(t, "hello from web.")
 		n.docker(append(there, "--network", "shopnet", image, "tiny", "get", "http://far/")...).wantError(t, "network shopnet not manually attachable")
 	}
@@ -250,7 +250,7 @@ func (w networkTest) jumbo(t *testing.T) {
 	mtu := func(size int) {
 		t.Helper()
 		larger := fmt.Sprintf("for link in $(ip -o link | cut -d: -f2 | cut -d@ -f1 | grep -vw lo); do ip link set $link mtu %d; done", size)
-		run("hub# "+larger, w.lab.Command(context.Background(), lab.Hub, "sh", "-c", larger)).ok(t)
+		run("hub# "+larger, w.Lab.Command(context.Background(), lab.Hub, "sh", "-c", larger)).ok(t)
 		for _, n := range w.nodes {
 			n.shell(fmt.Sprint("ip link set eth0 mtu ", size)).ok(t)
 		}
@@ -290,13 +290,13 @@ func (w networkTest) largePackets(t *testing.T) {
 		}
 		for _, url := range []string{"http://web/large/1000000", "http://" + w.nodes[0].addr + ":8080/large/1000000"} {
 			if r := n.in("probe", "get", url); r.code != 0 || r.took > 5*time.Second {
-				t.Errorf("1 MB from %s to %s took %s: status %d %s", url, n.name, r.took, r.code, r.err)
+				t.Errorf("1 MB from %s to %s took %s: status %d %s", url, n.Name, r.took, r.code, r.err)
 			}
 		}
 	}
 	for _, n := range w.nodes {
 		if r := w.fromClient("get", "http://"+n.addr+":8080/large/1000000"); r.code != 0 || r.took > 5*time.Second {
-			t.Errorf("1 MB through %s to the LAN took %s: status %d %s", n.name, r.took, r.code, r.err)
+			t.Errorf("1 MB through %s to the LAN took %s: status %d %s", n.Name, r.took, r.code, r.err)
 		}
 	}
 }
@@ -305,7 +305,7 @@ func (w networkTest) tenNetworks(t *testing.T) {
 	const many = 10
 	here, there := w.nodes[1], w.nodes[2]
 	var names []string
-	joined := []string{"--constraint", "node.hostname==" + there.name}
+	joined := []string{"--constraint", "node.hostname==" + there.Name}
 	for i := range many {
 		name := fmt.Sprintf("net%d", i)
 		names, joined = append(names, "hub."+name), append(joined, "--network", name)
@@ -351,11 +351,11 @@ func (w networkTest) reusedNames(t *testing.T) {
 				row := rows["again"]
 				for _, answer := range slices.Concat(row.answers, row.taskAnswers) {
 					if strings.HasPrefix(answer, "again.") && !slices.Contains(all, answer) {
-						t.Errorf("round %d: on %s a removed task answered: %+v, want %v", round, n.name, row, all)
+						t.Errorf("round %d: on %s a removed task answered: %+v, want %v", round, n.Name, row, all)
 					}
 				}
 				if !sameElements(row.answers, all) || !sameElements(row.taskAnswers, all) {
-					return fmt.Errorf("round %d: on %s it is %+v, want %v", round, n.name, row, all)
+					return fmt.Errorf("round %d: on %s it is %+v, want %v", round, n.Name, row, all)
 				}
 				return nil
 			})
@@ -366,7 +366,7 @@ func (w networkTest) reusedNames(t *testing.T) {
 		w.currentManager().docker("network", "create", "-d", "overlay", "--attachable", "brief").ok(t)
 		w.service(t, "once", "--network", "brief")
 		for _, n := range []*node{w.nodes[0], last} {
-			r := n.docker("run", "--rm", "-e", "constraint:node=="+n.name, "--network", "brief", image, "tiny", "get", "http://once/")
+			r := n.docker("run", "--rm", "-e", "constraint:node=="+n.Name, "--network", "brief", image, "tiny", "get", "http://once/")
 			if !strings.HasPrefix(r.out, "hello from once.1.") {
 				t.Errorf("round %d of a network: %s", round, r)
 			}
@@ -400,7 +400,7 @@ func (s *testCluster) checkDiscovery(container string, services ...string) error
 		}
 		for _, name := range services {
 			if why := rows[name].diff(name, truth); why != "" {
-				wrong = append(wrong, fmt.Errorf("on %s: %s", n.name, why))
+				wrong = append(wrong, fmt.Errorf("on %s: %s", n.Name, why))
 			}
 		}
 	}

@@ -81,7 +81,7 @@ func (w networkTest) nameServer(t *testing.T) {
 
 func (w networkTest) hostMode(t *testing.T) {
 	last := w.nodes[len(w.nodes)-1]
-	w.service(t, "own", "--publish", "mode=host,published=8084,target=80", "--constraint", "node.hostname=="+last.name, "--network", "webnet")
+	w.service(t, "own", "--publish", "mode=host,published=8084,target=80", "--constraint", "node.hostname=="+last.Name, "--network", "webnet")
 	for _, n := range w.nodes {
 		r := w.fromClient("get", "http://"+n.addr+":8084/client")
 		if n == last {
@@ -97,7 +97,7 @@ func (w networkTest) publishedOnAddresses(t *testing.T) {
 	const loopback = "skep.publish=127.0.0.1:8097,127.0.0.1:8098"
 	w.service(t, "bound", "--label", loopback+","+first.addr+":8099,"+last.addr+":8099",
 		"--publish", "mode=host,published=8097,target=80", "--publish", "8098:80", "--publish", "8099:80",
-		"--constraint", "node.hostname=="+last.name, "--label", "skep.drain=0")
+		"--constraint", "node.hostname=="+last.Name, "--label", "skep.drain=0")
 	fromNode := func(n *node, port string) result {
 		return n.shell(w.testCluster.clientExe + " get http://127.0.0.1:" + port + "/")
 	}
@@ -126,7 +126,7 @@ func (w networkTest) urls(port string) []string {
 
 func (s *testCluster) lanAddress(t *testing.T) string {
 	t.Helper()
-	r := run("visitor$ ip addr", s.lab.Command(t.Context(), lab.Hub, "ip", "-4", "-o", "addr", "show", "scope", "global"))
+	r := run("visitor$ ip addr", s.Lab.Command(t.Context(), lab.Hub, "ip", "-4", "-o", "addr", "show", "scope", "global"))
 	address := regexp.MustCompile(`inet ([0-9.]+)/`).FindStringSubmatch(r.out)
 	if address == nil {
 		t.Fatal(r)

@@ -17,7 +17,7 @@ import (
 func TestBackups_ofTheTimerAreRotatedAndRestoredUnderARunningEngine(t *testing.T) {
 	s := newCluster(t, 1, 1)
 	n, exe := s.nodes[0], labtest.Binary(t)
-	state, key, dir := filepath.Join(s.dir, n.name), filepath.Join(s.dir, "key"), filepath.Join(s.dir, "backups")
+	state, key, dir := filepath.Join(s.Dir, n.Name), filepath.Join(s.Dir, "key"), filepath.Join(s.Dir, "backups")
 	n.docker("network", "create", "-d", "overlay", "net").ok(t)
 	n.docker(serviceLine("web", false, []string{"serve"}, "--network", "net", "--publish", "8080:80")...).ok(t)
 	old := n.engine("ps", "-q").ok(t)
@@ -43,7 +43,7 @@ func TestBackups_ofTheTimerAreRotatedAndRestoredUnderARunningEngine(t *testing.T
 		return nil
 	})
 	wantLastTwo("after a failed write")
-	n.daemon.Stop(t)
+	n.Daemon.Stop(t)
 	n.shell(backup).wantError(t, "no manager runs here")
 	wantLastTwo("without a manager")
 
@@ -52,7 +52,7 @@ func TestBackups_ofTheTimerAreRotatedAndRestoredUnderARunningEngine(t *testing.T
 	}
 	const restore = "%s restore -d %s --key-file %s --advertise-addr %s %s"
 	n.shell(fmt.Sprintf(restore, exe, state, key, n.addr, written[2])).ok(t)
-	n.daemon.Start(t)
+	n.Daemon.Start(t)
 	eventually(t, func() error {
 		running := strings.Fields(n.engine("ps", "-q").ok(t))
 		if len(running) > 1 {
@@ -69,28 +69,28 @@ func TestBackups_ofTheTimerAreRotatedAndRestoredUnderARunningEngine(t *testing.T
 func TestRestore_onAnotherMachineRegainsWorkersAndTheirNewerContainers(t *testing.T) {
 	s, exe := newMachines(t, 3), labtest.Binary(t)
 	old, worker, spare := s.nodes[0], s.nodes[1], s.nodes[2]
-	s.nodes = s.nodes[:2]
-	s.formSwarm(t, 1)
-	key, file := filepath.Join(s.dir, "key"), filepath.Join(s.dir, "backup")
+	s.Nodes = s.Nodes[:2] // the spare does not join
+	must(t, s.Form(t.Context(), 1))
+	key, file := filepath.Join(s.Dir, "key"), filepath.Join(s.Dir, "backup")
 	old.docker("network", "create", "-d", "overlay", "--attachable", "net").ok(t)
 	flags := []string{"--network", "net", "--mount", "source=data,target=/data", "--constraint", "node.role==worker"}
 	old.docker(serviceLine("db", false, []string{"serve"}, flags...)...).ok(t)
 	old.shell(exe + " backup --create-key " + key).ok(t)
-	old.shell(fmt.Sprintf("%s backup -d %s --key-file %s %s", exe, filepath.Join(s.dir, old.name), key, file)).ok(t)
+	old.shell(fmt.Sprintf("%s backup -d %s --key-file %s %s", exe, filepath.Join(s.Dir, old.Name), key, file)).ok(t)
 	worker.runIdle(t, worker.containerName("newer"), "--network", "net", "--ip", "10.0.0.100")
 	old.powerCycle(t)
 
-	spare.daemon.Stop(t)
+	spare.Daemon.Stop(t)
 	const restore = "%s restore -d %s --key-file %s --advertise-addr %s %s"
-	summary := spare.shell(fmt.Sprintf(restore, exe, filepath.Join(s.dir, spare.name), key, spare.addr, file)).ok(t)
-	if !strings.Contains(summary, "data on "+worker.name) {
+	summary := spare.shell(fmt.Sprintf(restore, exe, filepath.Join(s.Dir, spare.Name), key, spare.addr, file)).ok(t)
+	if !strings.Contains(summary, "data on "+worker.Name) {
 		t.Errorf("the copy of the volume is not listed: %s", summary)
 	}
-	spare.daemon.Start(t)
-	awaitOutput(t, "", spare.docker, "node", "demote", old.name)
-	awaitOutput(t, "", spare.docker, "node", "rm", "--force", old.name)
+	spare.Daemon.Start(t)
+	awaitOutput(t, "", spare.docker, "node", "demote", old.Name)
+	awaitOutput(t, "", spare.docker, "node", "rm", "--force", old.Name)
 	awaitOutput(t, "are back", func(args ...string) result { return spare.shell(strings.Join(args, " ")) },
-		exe, "reconnect", "--timeout", "20s", "-H", spare.host, worker.addr)
+		exe, "reconnect", "--timeout", "20s", "-H", spare.DaemonHost, worker.addr)
 	spare.runIdle(t, spare.containerName("probe"), "--network", "net")
 	probe := func(args ...string) result { return spare.in("probe", args...) }
 	awaitOutput(t, "hello from db.1", probe, "get", "http://db/")

@@ -13,7 +13,7 @@ import (
 func (w networkTest) encrypted(t *testing.T) {
 	here, there := w.nodes[1], w.nodes[2]
 	w.network(t, "secret", "--opt", "encrypted", "--attachable")
-	w.service(t, "safe", "--network", "secret", "--constraint", "node.hostname=="+there.name)
+	w.service(t, "safe", "--network", "secret", "--constraint", "node.hostname=="+there.Name)
 	here.container(t, "spy", "--network", "secret")
 	asks := func() error { return here.in("spy", "get", "http://safe/").asError() }
 	eventually(t, asks)
@@ -27,7 +27,7 @@ func (w networkTest) encrypted(t *testing.T) {
 func (w networkTest) containerNames(t *testing.T) {
 	first, last := w.nodes[0], w.nodes[len(w.nodes)-1]
 	name := first.containerName("desk")
-	first.docker("run", "-d", "--name", name, "--network", "webnet", "--network-alias", "reception", "--hostname", "bell", "-e", "constraint:node=="+first.name,
+	first.docker("run", "-d", "--name", name, "--network", "webnet", "--network-alias", "reception", "--hostname", "bell", "-e", "constraint:node=="+first.Name,
 		"--network-alias", "WEB", "--network-alias", "tasks.web", "--network-alias", "site.webnet",
 		image, "tiny", "serve").ok(t)
 	t.Cleanup(func() { first.engine("rm", "-f", name) })
@@ -62,7 +62,7 @@ func (w networkTest) containerNames(t *testing.T) {
 func (w networkTest) doctor(t *testing.T) {
 	exe, n := labtest.Binary(t), w.nodes[2]
 	ask := func(more ...string) result {
-		args := append([]string{"net", "doctor", "-H", w.currentManager().host, "--node", n.name}, more...)
+		args := append([]string{"net", "doctor", "-H", w.currentManager().DaemonHost, "--node", n.Name}, more...)
 		return run(fmt.Sprint("$ skep ", args), exec.Command(exe, args...))
 	}
 	ask().wantOutput(t, "webnet")

@@ -56,7 +56,7 @@ func (w networkTest) twoStacks(t *testing.T) {
 
 // doctorSays returns an error unless the output of skep doctor contains a text.
 func (s *testCluster) doctorSays(t *testing.T, text string) error {
-	r := run("$ skep doctor", exec.CommandContext(t.Context(), labtest.Binary(t), "doctor", "-H", s.currentManager().host))
+	r := run("$ skep doctor", exec.CommandContext(t.Context(), labtest.Binary(t), "doctor", "-H", s.currentManager().DaemonHost))
 	if !strings.Contains(r.out, text) {
 		return fmt.Errorf("want %q: %s", text, r)
 	}

@@ -92,7 +92,7 @@ func addNarrowTunnel(t *testing.T, s *testCluster) {
 
 // hubShell runs a shell command on the LAN.
 func (s *testCluster) hubShell(t *testing.T, line string) result {
-	return run("hub# "+line, s.lab.Command(t.Context(), lab.Hub, "sh", "-c", line))
+	return run("hub# "+line, s.Lab.Command(t.Context(), lab.Hub, "sh", "-c", line))
 }
 
 // enableUFW runs the commands of the manual on each machine, with the profile of the package.
@@ -118,7 +118,7 @@ func (w ufwTest) enableUFW(t *testing.T) {
 }
 
 func (w ufwTest) deploy(t *testing.T) {
-	w.formSwarm(t, 1)
+	must(t, w.Form(t.Context(), 1))
 	w.mgr.docker("network", "create", "-d", "overlay", "--attachable", "plain").ok(t)
 	w.mgr.docker("network", "create", "-d", "overlay", "--attachable", "--opt", "encrypted", "private").ok(t)
 	create := func(name string, command []string, flags ...string) {
@@ -179,7 +179,7 @@ func (w ufwTest) reload(t *testing.T, command string) {
 		n.shell(command).ok(t)
 		began := time.Now()
 		labtest.Eventually(t, 15*time.Second, func() error { return n.shell(hasRules).asError() })
-		t.Logf("%s has its rules %s after %s", n.name, time.Since(began).Round(time.Millisecond), command)
+		t.Logf("%s has its rules %s after %s", n.Name, time.Since(began).Round(time.Millisecond), command)
 		n.shell("iptables -S INPUT").wantOutput(t, "-P INPUT DROP")
 	}
 	w.checkTraffic(t)
@@ -191,7 +191,7 @@ func (s *testCluster) awaitDoctor(t *testing.T, status int, want string) {
 	t.Helper()
 	exe := labtest.Binary(t)
 	eventually(t, func() error {
-		r := run("$ skep doctor", exec.CommandContext(t.Context(), exe, "doctor", "-H", s.currentManager().host))
+		r := run("$ skep doctor", exec.CommandContext(t.Context(), exe, "doctor", "-H", s.currentManager().DaemonHost))
 		incomplete := status == 0 && strings.Contains(r.out, "Not checked")
 		if r.code != status || !strings.Contains(r.out, want) || incomplete {
 			return fmt.Errorf("want status %d and %q: %s", status, want, r)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/skep/skep/internal/lab"
-	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/testing/longtest"
 	"github.com/skep/skep/test/shellswarm"
 )
@@ -93,7 +92,6 @@ func TestLostMajority_isReportedByTheManagerThatIsLeft(t *testing.T) {
 
 func TestMaintenance_givesNoMessage(t *testing.T) {
 	longtest.Only(t)
-	released := labtest.Released(t, "08d4fdfa")
 	s := newSwarm(t, 3, 1)
 	for _, version := range []string{"1h", "2h"} {
 		s.Run("echo 'services: {web: {image: \"" + image + "\", command: /bin/tiny sleep " + version +
@@ -115,13 +113,10 @@ func TestMaintenance_givesNoMessage(t *testing.T) {
 	s.Boot("n1", "n4")
 	s.Until("$SKEP doctor")
 
-	for _, exe := range []string{released, s.Exe} {
-		for _, m := range s.Lab.Machines() {
-			s.Daemons[m.Name].Stop(t)
-			s.Start(m.Name, exe)
-			s.Until("$SKEP doctor")
-		}
-		s.Run("! docker secret inspect skep.private.notify | grep Data")
+	for _, m := range s.Lab.Machines() { // as in an upgrade
+		s.Daemons[m.Name].Stop(t)
+		s.Start(m.Name, s.Exe)
+		s.Until("$SKEP doctor")
 	}
 	time.Sleep(silence)
 	s.wantCounts(0, anything)

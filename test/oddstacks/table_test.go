@@ -21,7 +21,8 @@ func queries() []command {
 	notReady := refused("$STACK_app has no ready task")
 	return []command{
 		{
-			script: "$SKEP status $STACK || [ $? = 1 ]", // the other stacks decide whether the swarm has a fault
+			// The other stacks decide whether the swarm has a fault. On a busy host, the leader may confirm too late.
+			script: `until out=$($SKEP status $STACK || [ $? = 1 ]) && ! echo "$out" | grep -q '^No leader'; do sleep 1; done; echo "$out"`,
 			others: ok(`\n$STACK +1 +1/1 +n1 `),
 			cells: cells{
 				noData: ok(`\nnodata +1 +1/1 +- `), stopped: ok(`\nstopped +1 +stopped +n1 `), zero: ok(`\nzero +2 +0/0 +n1 `),
@@ -61,7 +62,7 @@ func queries() []command {
 		},
 		{
 			script: "$SKEP run app tiny cat /data/row",
-			others: ok("^first$"),
+			others: ok("(?m)^first$"), // on a busy host, a line before it says what the task waits for
 			cells:  cells{noData: exits(1, "open /data/row: no such file"), global: exits(125, "uses its own copy of global_data")},
 		},
 		{

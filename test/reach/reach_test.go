@@ -83,8 +83,8 @@ func TestCommands_reachEachTaskThroughEachManagerAndTransport(t *testing.T) {
 	onLeader := s.startTask(t, leader)
 	testCommands(t, "one machine", atLeader, onLeader)
 
-	s.join(t, follower, "manager")
-	s.join(t, worker, "worker")
+	must(t, s.Join(follower.Node, "manager"))
+	must(t, s.Join(worker.Node, "worker"))
 	atFollower := s.transports(t, follower)
 	onFollower := s.startTask(t, follower)
 	onWorker := s.startTask(t, worker)
@@ -119,7 +119,7 @@ func testStackCommands(t *testing.T, transports []transport, tasks ...*task) {
 			t.Errorf("%s: skep status: %v\n%s", via.name, err, status)
 		}
 		c.Skep(t, "down", "--volumes", "--yes", "--stack", to.node.idleStack()).Output()
-		if volumes := to.node.swarm.docker(t, to.node.Host(), "volume", "ls", "--quiet"); volumes != to.volume {
+		if volumes := to.node.swarm.DockerAt(t, to.node.Host(), "volume", "ls", "--quiet"); volumes != to.volume {
 			t.Errorf("%s: %s has the volumes %q, want only %s", via.name, to.node.Name, volumes, to.volume)
 		}
 	}
@@ -128,7 +128,7 @@ func testStackCommands(t *testing.T, transports []transport, tasks ...*task) {
 // wantContainers returns the IDs of the running containers of a service, as the node's engine lists them right now.
 func wantContainers(t *testing.T, n *node, service string, count int) []string {
 	t.Helper()
-	ids := strings.Fields(n.swarm.docker(t, n.Host(), "ps", "--quiet", "--filter", "label=com.docker.swarm.service.name="+service))
+	ids := strings.Fields(n.swarm.DockerAt(t, n.Host(), "ps", "--quiet", "--filter", "label=com.docker.swarm.service.name="+service))
 	if len(ids) != count {
 		t.Fatalf("%s runs the containers %q of %s, want %d", n.Name, ids, service, count)
 	}
@@ -139,7 +139,7 @@ func wantContainers(t *testing.T, n *node, service string, count int) []string {
 func testSnapshots(t *testing.T, transports []transport, to *task) {
 	labtest.Program(t, "restic")
 	admin := transports[0].client
-	dir := to.node.swarm.dir
+	dir := to.node.swarm.Dir
 	name := to.node.idleStack()
 	write := func(text string) {
 		admin.Skep(t, "volume", "import", "--yes", to.idleVolume).Input(clienttest.Archive(t, "saved", text)).Output()

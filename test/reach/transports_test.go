@@ -25,7 +25,7 @@ type transport struct {
 func (s *swarm) transports(t *testing.T, manager *node) []transport {
 	t.Helper()
 	manager.awaitPort(t, 2376)
-	admin := usertest.Admin{Lab: s.lab, Exe: s.exe, CLI: s.cli, Host: manager.socket}
+	admin := usertest.Admin{Lab: s.Lab, Exe: s.Exe, CLI: s.CLI, Host: manager.DaemonHost}
 	deployer := admin.Add(t, "ci-"+manager.Name, "--role", "deployer", "--stack", stack,
 		"--stack", s.nodes[0].idleStack(), "--stack", s.nodes[1].idleStack(), "--stack", s.nodes[2].idleStack())
 	if deployer.Address.Addr() != manager.Addr {
@@ -33,9 +33,9 @@ func (s *swarm) transports(t *testing.T, manager *node) []transport {
 	}
 	path := "PATH=" + s.startSSH(t, manager) + ":" + os.Getenv("PATH")
 	return []transport{
-		{"socket", clienttest.New(t, s.lab, s.exe, manager.socket)},
-		{"ssh", clienttest.New(t, s.lab, s.exe, "ssh://"+manager.Addr.String(), path)},
-		{"user port", clienttest.Client{Lab: s.lab, Exe: s.exe, Command: deployer.Command}},
+		{"socket", clienttest.New(t, s.Lab, s.Exe, manager.DaemonHost)},
+		{"ssh", clienttest.New(t, s.Lab, s.Exe, "ssh://"+manager.Addr.String(), path)},
+		{"user port", clienttest.Client{Lab: s.Lab, Exe: s.Exe, Command: deployer.Command}},
 	}
 }
 
@@ -64,10 +64,10 @@ func (s *swarm) startSSH(t *testing.T, n *node) string {
 	dir := t.TempDir()
 	config := filepath.Join(dir, "sshd_config")
 	must(t, exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(dir, "key")).Run())
-	must(t, os.WriteFile(config, fmt.Appendf(nil, sshdConfig, dir, filepath.Dir(s.cli.Path), n.socket), 0o600))
+	must(t, os.WriteFile(config, fmt.Appendf(nil, sshdConfig, dir, filepath.Dir(s.CLI.Path), n.DaemonHost), 0o600))
 	must(t, os.WriteFile(filepath.Join(dir, "ssh"), fmt.Appendf(nil, sshScript, dir, ssh), 0o700))
-	must(t, s.lab.Command(t.Context(), n.Name, "mkdir", "-m", "755", "/run/sshd").Run())
-	n.start(t, sshd, "-D", "-e", "-f", config)
+	must(t, s.Lab.Command(t.Context(), n.Name, "mkdir", "-m", "755", "/run/sshd").Run())
+	n.swarm.Spawn(t, n.Name, n.Name+"-sshd", sshd, "-D", "-e", "-f", config)
 	n.awaitPort(t, 22)
 	return dir
 }
@@ -75,7 +75,7 @@ func (s *swarm) startSSH(t *testing.T, n *node) string {
 func (n *node) awaitPort(t *testing.T, port uint16) {
 	t.Helper()
 	eventually(t, func() error {
-		conn, err := n.swarm.lab.Dial(t.Context(), netip.AddrPortFrom(n.Addr, port))
+		conn, err := n.swarm.Lab.Dial(t.Context(), netip.AddrPortFrom(n.Addr, port))
 		if err != nil {
 			return err
 		}

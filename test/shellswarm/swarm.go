@@ -8,15 +8,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/test/programs"
+	"github.com/skep/skep/test/harness"
 )
 
 // waitTimeout detects hangs. It does not measure speed.
@@ -31,39 +29,29 @@ type Swarm struct {
 	// Manager is the machine whose daemon gets the commands of scripts.
 	Manager string
 	Daemons map[string]*labtest.Process
-	// DaemonEnv and DaemonFlags are added when a daemon starts, and ScriptEnv when a script does.
+	// Form adds DaemonEnv and DaemonFlags to the daemons. ScriptEnv is added when a script starts.
 	DaemonEnv, DaemonFlags, ScriptEnv []string
 
-	unit []string // see programs.DaemonUnit
+	swarm *harness.Swarm
 }
 
 // New starts the machines, without daemons.
 func New(t *testing.T, cfg lab.Config, machines int) *Swarm {
-	labtest.Skip(t)
-	cfg.Exe = programs.LabHelper(t)
-	s := &Swarm{T: t, Exe: labtest.Binary(t), Daemons: map[string]*labtest.Process{}, Manager: "n1"}
-	s.unit = programs.DaemonUnit(t)
-	s.Lab = labtest.Up(t, cfg, machines)
-	s.Dir = filepath.Join(s.Lab.Dir(), "skep")
-	s.Must(os.Mkdir(s.Dir, 0o700))
+	swarm := harness.Machines(t, cfg, machines)
+	s := &Swarm{T: t, Lab: swarm.Lab, Exe: swarm.Exe, Dir: swarm.Dir, Manager: swarm.Manager.Name, swarm: swarm}
+	s.Daemons = map[string]*labtest.Process{}
+	for _, n := range swarm.Nodes {
+		s.Daemons[n.Name] = n.Daemon
+	}
 	return s
 }
 
-// Form starts all daemons and joins them. The first machines become managers.
+// Form starts Exe as the daemon of all machines, and joins them. The first machines become managers.
 func (s *Swarm) Form(managers int) {
-	first := s.Lab.Machines()[0].Addr.String()
-	for i, m := range s.Lab.Machines() {
-		s.Start(m.Name, s.Exe)
-		role := "worker"
-		if i < managers {
-			role = "manager"
-		}
-		if i == 0 {
-			s.Run("docker swarm init --advertise-addr " + first)
-		} else {
-			s.Run(fmt.Sprintf("docker -H %s swarm join --token $(docker swarm join-token -q %s) %s", s.Host(m.Name), role, first))
-		}
-	}
+	s.swarm.UseProgram(s.Exe)
+	s.swarm.AddEnv(s.DaemonEnv...)
+	s.swarm.AddFlags(s.DaemonFlags...)
+	s.Must(s.swarm.Form(s.T.Context(), managers))
 }
 
 // Serve answers HTTP requests on port 80 of the hub's address, until the test ends.
@@ -77,25 +65,16 @@ func (s *Swarm) Serve(hub string, handler http.Handler) {
 
 // Process starts a program, and stops it when the test ends. Its output goes to the machine's log.
 func (s *Swarm) Process(machine, exe string, args ...string) *labtest.Process {
-	p := &labtest.Process{Lab: s.Lab, In: machine, Exe: exe, Args: args, Log: filepath.Join(s.Dir, machine+".log")}
-	p.Start(s.T)
-	s.T.Cleanup(func() {
-		if p.Stop(s.T); s.T.Failed() {
-			s.T.Logf("last log lines of %s:\n%s", machine, p.Tail(1500))
-		}
-	})
-	return p
+	return s.swarm.Spawn(s.T, machine, machine, exe, args...)
 }
 
 // Host returns the socket of a machine's daemon, as in DOCKER_HOST.
-func (s *Swarm) Host(name string) string { return "unix://" + filepath.Join(s.Dir, name+".sock") }
+func (s *Swarm) Host(name string) string { return s.swarm.Node(name).DaemonHost }
 
-// Start starts a machine's daemon with the restrictions of its packaged unit, and waits until it answers.
+// Start starts a program as a machine's daemon, and waits until it answers. A running daemon is stopped first.
 func (s *Swarm) Start(name, exe string) {
-	env := []string{"NO_PROXY=*", "DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1"}
-	command := []string{exe, "daemon", "--state-dir", filepath.Join(s.Dir, name), "-H", s.Host(name)}
-	s.Daemons[name] = s.Process(name, "env", slices.Concat(s.DaemonEnv, env, s.unit, command, s.DaemonFlags)...)
-	s.Eventually(func() error { return labtest.Get(s.Host(name), "/_ping", nil) })
+	s.Daemons[name].Exe = exe
+	s.Must(s.swarm.Node(name).Start(s.T.Context()))
 }
 
 // Crash cuts the power of machines.

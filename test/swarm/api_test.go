@@ -47,12 +47,9 @@ func TestNewestAPI(t *testing.T) {
 	daemon.want("POST /v1.56/containers/one/start", "", 204, "")
 	engine.want("GET /containers/one/json", "", 200, `"Umask":63`)
 
-	socket := filepath.Join(s.dir, "manage.sock")
-	manager := &labtest.Process{Lab: s.lab, In: lab.Hub, Exe: s.exe, Log: socket + ".log", Args: []string{
-		"manage", "-H", "unix://" + socket, "--state-dir", t.TempDir(), "nodes://" + mgr.addr + ":2375," + worker.addr + ":2375",
-	}}
-	manager.Start(t)
-	defer manager.Stop(t)
+	socket := filepath.Join(s.Dir, "manage.sock")
+	s.Spawn(t, lab.Hub, "manage", s.Exe,
+		"manage", "-H", "unix://"+socket, "--state-dir", t.TempDir(), "nodes://"+mgr.addr+":2375,"+worker.addr+":2375")
 	images := len(strings.Fields(worker.engine("images", "-q").ok(t))) // on each engine
 	for _, skep := range []apiClient{daemon, apiAt(t, socket)} {
 		skep.await("/version", `"ApiVersion":"1.56"`)
@@ -65,6 +62,7 @@ func TestNewestAPI(t *testing.T) {
 	daemon.want("POST /volumes/create", `{"Name":"v","Driver":"nope"}`, 404, "nope")
 
 	s.withEngine(t, labtest.Engine(t, "20.10"), func(l *lab.Lab) error { return l.Up(t.Context(), 3) })
+	s.Grow(t)
 	old := s.newNode(t, 3)
 	old.join(t, mgr, "worker")
 	daemon.await("/version", `"ApiVersion":"1.41"`)

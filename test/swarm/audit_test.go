@@ -39,7 +39,7 @@ func (w serviceTest) auditsTask(t *testing.T, service string) {
 	// The image has no docker command line, so that of the machine joins the container's cgroups.
 	const script = `for procs in $(find /sys/fs/cgroup -path "*$1*/cgroup.procs"); do echo $$ >"$procs"; done
 		exec "$2" -H "unix:///proc/$3/root/var/run/docker.sock" secret rm missing`
-	out, _ := w.lab.Command(t.Context(), n.name, "sh", "-c", script, "sh", id, w.clis[0].Path, pid).CombinedOutput()
+	out, _ := w.Lab.Command(t.Context(), n.name, "sh", "-c", script, "sh", id, w.clis[0].Path, pid).CombinedOutput()
 	if !strings.Contains(string(out), "secret missing not found") {
 		t.Fatalf("docker secret rm: %s", out)
 	}

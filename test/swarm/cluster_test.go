@@ -6,9 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
-	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -17,6 +14,7 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/harness"
 	"github.com/skep/skep/test/programs"
 )
 
@@ -27,21 +25,10 @@ const waitTimeout = 2 * time.Minute
 // testCluster is a set of machines with an engine each, and the docker command lines
 // to use.
 type testCluster struct {
-	lab  *lab.Lab
-	exe  string
-	dir  string // its path is short enough for unix sockets
+	*harness.Swarm
 	clis []labtest.CLI
 	// images are the tar files that new engines load.
 	images []string
-}
-
-// TestMain configures skep to start services from images that are in no
-// registry, as the lab's engines have them.
-func TestMain(m *testing.M) {
-	if err := os.Setenv("DOCKER_SERVICE_PREFER_OFFLINE_IMAGE", "1"); err != nil {
-		panic(err)
-	}
-	os.Exit(m.Run())
 }
 
 // newCluster starts machines, which are removed when the test ends. Their engines
@@ -57,22 +44,12 @@ func newClusterWith(t *testing.T, machines int, cfg lab.Config, images ...string
 	t.Helper()
 	t.Parallel()
 	labtest.Skip(t)
-	clis := labtest.CLIs()
-	if len(clis) == 0 {
-		t.Fatal("there is no docker command line in PATH")
-	}
-	dir, err := os.MkdirTemp("", "sw")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	cfg.Exe = programs.LabHelper(t)
 	if len(images) > 0 {
 		cfg.Images = []string{programs.TinyImage(t, images...)}
 	} else {
 		cfg.DockerdFlags = append(cfg.DockerdFlags, labtest.NoFirewall()...)
 	}
-	return &testCluster{lab: labtest.Up(t, cfg, machines), exe: labtest.Binary(t), dir: dir, clis: clis, images: cfg.Images}
+	return &testCluster{Swarm: harness.Machines(t, cfg, machines), clis: labtest.CLIs(), images: cfg.Images}
 }
 
 // node is a machine of the swarm: an engine with a skep daemon beside it, or a
@@ -99,31 +76,19 @@ func (s *testCluster) newNode(t *testing.T, number int, more ...string) *node {
 	if os.Getenv(stockSwarmVar) != "" {
 		return n
 	}
-	n.host, n.state = "unix://"+filepath.Join(s.dir, n.name+".sock"), filepath.Join(s.dir, n.name)
-	n.daemon = &labtest.Process{
-		Lab: s.lab, In: n.name, Exe: s.exe, Log: filepath.Join(s.dir, n.name+".log"),
-		Args: append([]string{"daemon", "--state-dir", n.state, "-H", n.host, "--log-level", "debug"}, more...),
-	}
-	t.Cleanup(func() {
-		n.daemon.Stop(t)
-		if t.Failed() {
-			t.Logf("last log lines of %s:\n%s", n.name, n.logTail())
-		}
-	})
+	of := s.Nodes[number-1]
+	of.AddFlags("--log-level", "debug")
+	of.AddFlags(more...)
+	n.daemon = of.Daemon
+	n.host = of.DaemonHost
+	n.state = of.StateDir
 	n.start(t)
 	return n
 }
 
-// logTail returns the last lines of the daemon's log. It leaves out the level DEBUG, in which pings would displace all else.
-func (n *node) logTail() string {
-	isDebug := func(line string) bool { return strings.Contains(line, " level=DEBUG ") }
-	lines := slices.DeleteFunc(strings.Split(n.daemon.Tail(1<<20), "\n"), isDebug)
-	return strings.Join(lines[max(0, len(lines)-20):], "\n")
-}
-
 // newStockNode returns a machine whose engine joins the swarm by itself.
 func (s *testCluster) newStockNode(number int) *node {
-	m := s.lab.Machines()[number-1]
+	m := s.Lab.Machines()[number-1]
 	return &node{name: m.Name, addr: m.Addr.String(), host: m.Host(), socket: m.Socket, cluster: s}
 }
 
@@ -133,7 +98,7 @@ func (n *node) start(t *testing.T) {
 	t.Helper()
 	if n.daemon != nil {
 		n.daemon.Start(t)
-	} else if err := n.cluster.lab.Start(t.Context(), n.name); err != nil {
+	} else if err := n.cluster.Lab.Start(t.Context(), n.name); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, func() error { return labtest.Get(n.host, "/_ping", nil) })
@@ -145,7 +110,7 @@ func (n *node) kill(t *testing.T) {
 	if n.daemon != nil {
 		n.daemon.Signal(t, syscall.SIGKILL)
 		<-n.daemon.Done()
-	} else if err := n.cluster.lab.Kill(t.Context(), n.name); err != nil {
+	} else if err := n.cluster.Lab.Kill(t.Context(), n.name); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -155,7 +120,7 @@ func (n *node) restart(t *testing.T) {
 	t.Helper()
 	if n.daemon != nil {
 		n.daemon.Stop(t)
-	} else if err := n.cluster.lab.Stop(t.Context(), n.name); err != nil {
+	} else if err := n.cluster.Lab.Stop(t.Context(), n.name); err != nil {
 		t.Fatal(err)
 	}
 	n.start(t)

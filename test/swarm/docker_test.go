@@ -62,8 +62,8 @@ func (n *node) dockerWith(cli labtest.CLI, stdin string, args ...string) result 
 func (n *node) command(ctx context.Context, cli labtest.CLI, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, cli.Path, args...)
 	cmd.Env = []string{
-		"PATH=" + os.Getenv("PATH"), "HOME=" + n.cluster.dir, "LANG=C.UTF-8",
-		"DOCKER_HOST=" + n.host, "DOCKER_CONFIG=" + n.cluster.dir + "/config", "DOCKER_CLI_HINTS=false",
+		"PATH=" + os.Getenv("PATH"), "HOME=" + n.cluster.Dir, "LANG=C.UTF-8",
+		"DOCKER_HOST=" + n.host, "DOCKER_CONFIG=" + n.cluster.Dir + "/config", "DOCKER_CLI_HINTS=false",
 		"GOMAXPROCS=1", // reduces the CPU time of each command by a third
 	}
 	cmd.WaitDelay = 2 * time.Second

@@ -32,9 +32,9 @@ func TestRestoreFromDocker(t *testing.T) {
 	before := w.runningContainers(t)
 	id := old.docker("info", "--format", "{{.Swarm.NodeID}}").ok(t)
 
-	swarmDir, stateDir := filepath.Join(s.lab.Dir(), old.name, "data", "swarm"), filepath.Join(s.dir, old.name)
+	swarmDir, stateDir := filepath.Join(s.Lab.Dir(), old.name, "data", "swarm"), filepath.Join(s.Dir, old.name)
 	restore := func() (string, error) {
-		out, err := s.lab.Command(t.Context(), old.name, s.exe, "restore", "--from-docker", swarmDir, "--state-dir", stateDir).CombinedOutput()
+		out, err := s.Lab.Command(t.Context(), old.name, s.Exe, "restore", "--from-docker", swarmDir, "--state-dir", stateDir).CombinedOutput()
 		return string(out), err
 	}
 	if out, err := restore(); err == nil || !strings.Contains(out, "stop it first") {
@@ -49,12 +49,12 @@ func TestRestoreFromDocker(t *testing.T) {
 
 	// The former manager's engine comes back as a worker, in the way that the command has printed.
 	for _, step := range commands(out) {
-		if out, err := s.lab.Command(t.Context(), old.name, "sh", "-c", step).CombinedOutput(); err != nil {
+		if out, err := s.Lab.Command(t.Context(), old.name, "sh", "-c", step).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", step, err, out)
 		}
 	}
 	started := make(chan error, 1)
-	go func() { started <- s.lab.Start(t.Context(), old.name) }()
+	go func() { started <- s.Lab.Start(t.Context(), old.name) }()
 	mgr := s.newNode(t, 1)
 	if err := <-started; err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 // nodes.
 func TestManagerAsTheMachinesEngine(t *testing.T) {
 	s := newCluster(t, 2, image)
+	s.Unconfine()
 	mgr, worker := s.newNode(t, 1, "--run-here"), s.newNode(t, 2)
 	mgr.docker("swarm", "init", "--advertise-addr", mgr.addr).ok(t)
 	worker.join(t, mgr, "worker")
@@ -99,7 +100,7 @@ func TestManagerAsTheMachinesEngine(t *testing.T) {
 		pid := mgr.docker("inspect", "--format", "{{.State.Pid}}", id).ok(t)
 		socket := "unix:///proc/" + pid + "/root/var/run/docker.sock"
 		enter := func() error {
-			cmd := s.lab.Command(t.Context(), mgr.name, s.clis[0].Path, "-H", socket,
+			cmd := s.Lab.Command(t.Context(), mgr.name, s.clis[0].Path, "-H", socket,
 				"exec", "far", "tiny", "echo", "in")
 			if out, err := cmd.CombinedOutput(); err != nil || string(out) != "in\n" {
 				return fmt.Errorf("docker exec in the task says: %s (%v)", out, err)

@@ -21,7 +21,7 @@ func TestImageCopies_betweenAllKindsOfEngines(t *testing.T) {
 	old, newest := labtest.Engine(t, "20.10"), labtest.Engine(t, "newest")
 	s := newClusterWith(t, 1, lab.Config{Dockerd: newest, DockerdFlags: []string{"--feature=containerd-snapshotter=false"}}, image)
 	for i, cfg := range []lab.Config{{Dockerd: old}, {Dockerd: newest, DockerdFlags: []string{"--feature=containerd-snapshotter"}}} {
-		cfg.Name, cfg.Dir, cfg.Exe, cfg.Images = s.lab.Name(), s.lab.Dir(), programs.LabHelper(t), s.images
+		cfg.Name, cfg.Dir, cfg.Exe, cfg.Images = s.Lab.Name(), s.Lab.Dir(), programs.LabHelper(t), s.images
 		l, err := lab.New(cfg)
 		if err == nil {
 			err = l.Up(t.Context(), i+2)
@@ -30,6 +30,7 @@ func TestImageCopies_betweenAllKindsOfEngines(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	s.Grow(t)
 	nodes := []*node{s.newNode(t, 1), s.newNode(t, 2), s.newNode(t, 3)}
 	mgr := nodes[0]
 	mgr.docker("swarm", "init", "--advertise-addr", mgr.addr).ok(t)
@@ -49,7 +50,7 @@ func TestImageCopies_betweenAllKindsOfEngines(t *testing.T) {
 				to.engine("image", "inspect", name).wantError(t, "No such image")
 			}
 		}
-		if out, err := exec.Command(s.exe, "image", "copy", "-H", mgr.host, name).CombinedOutput(); err != nil {
+		if out, err := exec.Command(s.Exe, "image", "copy", "-H", mgr.host, name).CombinedOutput(); err != nil {
 			t.Fatalf("skep image copy: %v\n%s", err, out)
 		}
 		for _, n := range nodes {
@@ -80,7 +81,7 @@ func TestImageCopies_leaveSharedLayersOnTheSource(t *testing.T) {
 // A program of its own reads the counter. The main thread of skep, which /proc/PID/net describes, visits other namespaces.
 func (n *node) sentBytes(t *testing.T) (sent int) {
 	t.Helper()
-	table, err := n.cluster.lab.Command(t.Context(), n.name, "cat", "/proc/net/dev").Output()
+	table, err := n.cluster.Lab.Command(t.Context(), n.name, "cat", "/proc/net/dev").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

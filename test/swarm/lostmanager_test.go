@@ -70,7 +70,7 @@ func TestLostManager(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(lost.state), os.Rename(disk, lost.state)); err != nil {
 		t.Fatal(err)
 	}
-	recovery := s.lab.Command(t.Context(), lost.name, s.exe, "recover", "--state-dir", lost.state, "--apply")
+	recovery := s.Lab.Command(t.Context(), lost.name, s.Exe, "recover", "--state-dir", lost.state, "--apply")
 	if out, err := recovery.CombinedOutput(); err != nil {
 		t.Fatalf("recover: %v\n%s", err, out)
 	}
@@ -188,7 +188,7 @@ func (n *node) dialAs(t *testing.T, identity *ca.Identity) *grpc.ClientConn {
 	config := identity.ClientTLS(ca.ManagerName)
 	config.VerifyConnection = nil // so that only the manager can refuse
 	addr := netip.AddrPortFrom(netip.MustParseAddr(n.addr), 2377)
-	inLab := func(ctx context.Context, _ string) (net.Conn, error) { return n.cluster.lab.Dial(ctx, addr) }
+	inLab := func(ctx context.Context, _ string) (net.Conn, error) { return n.cluster.Lab.Dial(ctx, addr) }
 	conn, err := rpc.Dial(addr.String(), config, grpc.WithContextDialer(inLab))
 	if err != nil {
 		t.Fatal(err)

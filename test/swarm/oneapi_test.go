@@ -195,7 +195,7 @@ func TestOneAPI(t *testing.T) {
 		n2.docker("run", "-d", "--name", "mover", "-e", "reschedule:on-node-failure", "-e", "constraint:node==/n[34]/", image, "tiny", "tick").ok(t)
 		at := func() string { return n3.docker("inspect", "--format", "{{.Node.Name}}", "mover").out }
 		before := at()
-		if err := s.lab.Kill(t.Context(), before); err != nil {
+		if err := s.Lab.Kill(t.Context(), before); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, func() error {
@@ -204,7 +204,7 @@ func TestOneAPI(t *testing.T) {
 			}
 			return n3.docker("exec", "mover", "tiny", "echo").asError()
 		})
-		if err := s.lab.Start(t.Context(), before); err != nil {
+		if err := s.Lab.Start(t.Context(), before); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, func() error { return n1.docker("start", "on-"+before).asError() }) // it stopped with its engine
@@ -261,12 +261,12 @@ func (w serviceTest) images(t *testing.T, cli labtest.CLI) {
 	w.waitForTasks(t, "special", 1)
 	n3.engine("image", "inspect", "special:1").wantError(t, "No such image") // the image was transferred by ID, without its tags
 
-	copied := exec.Command(w.exe, "image", "copy", "-H", w.mgr.host, "--to", "n3", "special:1")
+	copied := exec.Command(w.Exe, "image", "copy", "-H", w.mgr.host, "--to", "n3", "special:1")
 	if out, err := copied.CombinedOutput(); err != nil {
 		t.Fatalf("skep image copy: %v\n%s", err, out)
 	}
 	n3.engine("run", "--rm", "special:1", "tiny", "echo", "copied").wantOutput(t, "copied")
-	if out, err := exec.Command(w.exe, "image", "copy", "-H", w.mgr.host, "nowhere:1").CombinedOutput(); err == nil || !strings.Contains(string(out), "No such image: nowhere:1") {
+	if out, err := exec.Command(w.Exe, "image", "copy", "-H", w.mgr.host, "nowhere:1").CombinedOutput(); err == nil || !strings.Contains(string(out), "No such image: nowhere:1") {
 		t.Errorf("skep image copy of a missing image: %v\n%s", err, out)
 	}
 
@@ -346,7 +346,7 @@ func TestOneAPI_nodesLimitAccess(t *testing.T) {
 	n1.docker("logs", "on-n2").wantOutput(t, "tick")
 	n1.docker("exec", "on-n2", "tiny", "echo").wantError(t, "lets managers have read access")
 	n1.docker("create", "-e", "constraint:node==n2", image).wantError(t, "")
-	out, err := exec.Command(s.exe, "net", "doctor", "-H", n1.host, "--node", "n2", "--mend").CombinedOutput()
+	out, err := exec.Command(s.Exe, "net", "doctor", "-H", n1.host, "--node", "n2", "--mend").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "lets managers have read access") {
 		t.Errorf("net doctor --mend: %v, %s", err, out)
 	}

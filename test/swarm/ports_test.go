@@ -119,7 +119,7 @@ func TestJourney_publishedPorts(t *testing.T) {
 // forget it, but leave it on the bridge, where it refuses connections meant for the next container with its address.
 func (s *testCluster) restartEngine(t *testing.T, n *node) {
 	t.Helper()
-	if err := errors.Join(s.lab.Kill(t.Context(), n.name), s.lab.Start(t.Context(), n.name)); err != nil {
+	if err := errors.Join(s.Lab.Kill(t.Context(), n.name), s.Lab.Start(t.Context(), n.name)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -129,7 +129,7 @@ func (s *testCluster) inMachine(t *testing.T, n *node, program string, args ...s
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
 	defer cancel()
-	if out, err := s.lab.Command(ctx, n.name, program, args...).CombinedOutput(); err != nil {
+	if out, err := s.Lab.Command(ctx, n.name, program, args...).CombinedOutput(); err != nil {
 		t.Fatalf("%s %v: %v\n%s", program, args, err, out)
 	}
 }
@@ -142,7 +142,7 @@ type externalClient struct {
 
 func newExternalClient(t *testing.T, s *testCluster) externalClient {
 	t.Helper()
-	return externalClient{s.lab, programs.Tiny(t)}
+	return externalClient{s.Lab, programs.Tiny(t)}
 }
 
 func (v externalClient) get(n *node, port string) (string, error) {

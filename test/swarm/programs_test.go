@@ -22,7 +22,7 @@ func (w serviceTest) programs(t *testing.T) {
 		return func() error {
 			// The image has no docker command line, so that of the machine is
 			// used through the container's file system.
-			cmd := w.lab.Command(t.Context(), n.name, w.clis[0].Path, "-H", "unix:///proc/"+pid+"/root/var/run/docker.sock", "service", "ls")
+			cmd := w.Lab.Command(t.Context(), n.name, w.clis[0].Path, "-H", "unix:///proc/"+pid+"/root/var/run/docker.sock", "service", "ls")
 			out, err := cmd.CombinedOutput()
 			if err != nil || !strings.Contains(string(out), name) {
 				return fmt.Errorf("in a task of %s, docker service ls says: %s (%v)", name, out, err)

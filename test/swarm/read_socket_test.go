@@ -30,7 +30,7 @@ type readingTask struct {
 func (r readingTask) request(ctx context.Context, method, path string) (int, string, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	cmd := r.cluster.lab.Command(ctx, r.node.name, r.cluster.clis[0].Path, "-H", "unix://"+r.socket,
+	cmd := r.cluster.Lab.Command(ctx, r.node.name, r.cluster.clis[0].Path, "-H", "unix://"+r.socket,
 		"system", "dial-stdio")
 	in, err := cmd.StdinPipe() // stays open, or the server would take the client for gone
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 // profiles.
 func TestSecrets_areReadableNowhere(t *testing.T) {
 	s := newCluster(t, 2)
-	watched := filepath.Join(s.dir, "metrics.sock")
+	watched := filepath.Join(s.Dir, "metrics.sock")
 	mgr := s.newNode(t, 1, "--metrics-addr", "unix://"+watched)
 	other := s.newNode(t, 2)
 	mgr.docker("swarm", "init", "--autolock", "--advertise-addr", mgr.addr).ok(t)
@@ -41,8 +41,8 @@ func TestSecrets_areReadableNowhere(t *testing.T) {
 	mgr.docker("swarm", "ca", "--rotate").ok(t)
 	other.restart(t)
 	other.dockerWith(s.clis[0], key+"\n", "swarm", "unlock").ok(t)
-	backup := filepath.Join(s.dir, "backup")
-	if out, err := s.lab.Command(t.Context(), mgr.name, s.exe, "backup", "--state-dir", mgr.state, backup).CombinedOutput(); err != nil {
+	backup := filepath.Join(s.Dir, "backup")
+	if out, err := s.Lab.Command(t.Context(), mgr.name, s.Exe, "backup", "--state-dir", mgr.state, backup).CombinedOutput(); err != nil {
 		t.Fatalf("backup: %v\n%s", err, out)
 	}
 
@@ -54,8 +54,8 @@ func TestSecrets_areReadableNowhere(t *testing.T) {
 		}
 	}
 	files := 0
-	err := filepath.WalkDir(s.dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || !d.Type().IsRegular() || strings.HasPrefix(path, filepath.Join(s.dir, "config")) {
+	err := filepath.WalkDir(s.Dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || !d.Type().IsRegular() || strings.HasPrefix(path, filepath.Join(s.Dir, "config")) {
 			return err
 		}
 		text, err := os.ReadFile(path)

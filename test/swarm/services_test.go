@@ -28,6 +28,7 @@ const (
 // agents. Commands are sent to a manager that is not the leader.
 func TestJourney_services(t *testing.T) {
 	s := newCluster(t, 2, image, another)
+	s.Unconfine()
 	leader, mgr := s.newNode(t, 1), s.newNode(t, 2)
 	leader.docker("run", "-d", image, "tiny", "sleep").ok(t)
 	leader.initialize(t)
@@ -355,8 +356,8 @@ func (w serviceTest) logs(t *testing.T, cli labtest.CLI) {
 }
 
 func (w serviceTest) stack(t *testing.T, cli labtest.CLI) {
-	file := filepath.Join(w.dir, "stack-"+cli.Version+".yml")
-	secret := filepath.Join(w.dir, "secret")
+	file := filepath.Join(w.Dir, "stack-"+cli.Version+".yml")
+	secret := filepath.Join(w.Dir, "secret")
 	for path, text := range map[string]string{secret: "hush", file: fmt.Sprintf(`version: "3.8"
 services:
   web:

@@ -86,15 +86,15 @@ func TestSmallMachine(t *testing.T) {
 // newSmallNode is newNode on a machine with one processor and smallMemory.
 func (s *testCluster) newSmallNode(t *testing.T, number int) (*node, cgroup) {
 	t.Helper()
-	machine := s.lab.Machines()[number-1].Name
-	limits := newCgroup(t, s.lab.Name(), machine, smallMemory)
+	machine := s.Lab.Machines()[number-1].Name
+	limits := newCgroup(t, s.Lab.Name(), machine, smallMemory)
 
 	shell := limits.wrap(t, "/bin/sh")
-	if out, err := s.lab.Command(t.Context(), machine, shell, "-c", "nproc").Output(); string(out) != "1\n" {
+	if out, err := s.Lab.Command(t.Context(), machine, shell, "-c", "nproc").Output(); string(out) != "1\n" {
 		t.Fatalf("invalid test setup: the machine has %q processors: %v", out, err)
 	}
 	tooLarge := fmt.Sprintf("dd if=/dev/zero of=/dev/null count=1 bs=%d", smallMemory)
-	if err := s.lab.Command(t.Context(), machine, shell, "-c", tooLarge).Run(); err == nil || limits.oomKills(t) == 0 {
+	if err := s.Lab.Command(t.Context(), machine, shell, "-c", tooLarge).Run(); err == nil || limits.oomKills(t) == 0 {
 		t.Fatalf("invalid test setup: a program that needs all memory was not killed: %v", err)
 	}
 
@@ -102,16 +102,15 @@ func (s *testCluster) newSmallNode(t *testing.T, number int) (*node, cgroup) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	limited, err := lab.New(lab.Config{Name: s.lab.Name(), Dir: s.lab.Dir(), Exe: s.exe, Dockerd: limits.wrap(t, dockerd)})
+	limited, err := lab.New(lab.Config{Name: s.Lab.Name(), Dir: s.Lab.Dir(), Exe: s.Exe, Dockerd: limits.wrap(t, dockerd)})
 	if err == nil {
 		err = limited.Upgrade(t.Context(), machine)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	wrapped := *s
-	wrapped.exe = limits.wrap(t, s.exe)
-	return wrapped.newNode(t, number), limits
+	s.Node(machine).Daemon.Exe = limits.wrap(t, s.Exe)
+	return s.newNode(t, number), limits
 }
 
 // waitForUpdated waits until the node's engine runs at least some containers with the label version=2.

@@ -50,10 +50,10 @@ func TestContainersSurviveFailures(t *testing.T) {
 		mgr.waitForMembers(t, all)
 	})
 	unharmed("an engine restarts under its agent", func(t *testing.T) {
-		if err := s.lab.Kill(t.Context(), worker.name); err != nil {
+		if err := s.Lab.Kill(t.Context(), worker.name); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.lab.Start(t.Context(), worker.name); err != nil {
+		if err := s.Lab.Start(t.Context(), worker.name); err != nil {
 			t.Fatal(err)
 		}
 		worker.docker("ps").ok(t)
@@ -71,7 +71,7 @@ func TestContainersSurviveFailures(t *testing.T) {
 	t.Run("a disconnected node keeps its containers until it learns that they were replaced", func(t *testing.T) {
 		mgr.docker("swarm", "update", "--dispatcher-heartbeat", "5s").ok(t)
 		restartAll(t, worker) // else the long period counts for it until its next heartbeat
-		if err := s.lab.Cut(t.Context(), worker.name); err != nil {
+		if err := s.Lab.Cut(t.Context(), worker.name); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, func() error {
@@ -89,7 +89,7 @@ func TestContainersSurviveFailures(t *testing.T) {
 				t.Errorf("container %s has stopped", id)
 			}
 		}
-		if err := s.lab.Reconnect(t.Context(), worker.name); err != nil {
+		if err := s.Lab.Reconnect(t.Context(), worker.name); err != nil {
 			t.Fatal(err)
 		}
 		mgr.waitForMembers(t, all)

@@ -184,14 +184,14 @@ func TestSwarm(t *testing.T) {
 	})
 
 	step("a manager works while its engine is down", func(t *testing.T) {
-		if err := s.lab.Kill(t.Context(), n2.name); err != nil {
+		if err := s.Lab.Kill(t.Context(), n2.name); err != nil {
 			t.Fatal(err)
 		}
 		n2.waitForMembers(t, all)
 		n2.docker("info").wantOutput(t, "Swarm: active", "Is Manager: true")
 		n2.docker("ps").ok(t) // the containers of the other nodes
 		n2.docker("plugin", "ls").wantError(t, "the engine at unix:///var/run/docker.sock cannot be reached")
-		if err := s.lab.Start(t.Context(), n2.name); err != nil {
+		if err := s.Lab.Start(t.Context(), n2.name); err != nil {
 			t.Fatal(err)
 		}
 		n2.docker("ps").ok(t)

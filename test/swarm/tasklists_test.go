@@ -50,11 +50,11 @@ func TestTaskContainers(t *testing.T) {
 	status := []string{"ps", "--no-trunc", "--format", "{{.ID}} {{.Status}}"}
 	n2.docker(status...).wantOutput(t, id+" Up")
 
-	if err := s.lab.Pause(t.Context(), worker.name); err != nil {
+	if err := s.Lab.Pause(t.Context(), worker.name); err != nil {
 		t.Fatal(err)
 	}
 	n2.docker(status...).wantOutput(t, id+" Host ")
-	if err := s.lab.Unpause(t.Context(), worker.name); err != nil {
+	if err := s.Lab.Unpause(t.Context(), worker.name); err != nil {
 		t.Fatal(err)
 	}
 	shows(id+" Up", status...)

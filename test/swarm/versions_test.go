@@ -34,9 +34,10 @@ func TestVersions(t *testing.T) {
 	for i, engine := range engines[1:] {
 		s.withEngine(t, engine, func(l *lab.Lab) error { return l.Up(t.Context(), old+i+1) })
 	}
+	s.Grow(t)
 	visitor := newExternalClient(t, s)
 	var nodes []*node
-	for i := range s.lab.Machines() {
+	for i := range s.Lab.Machines() {
 		nodes = append(nodes, s.newNode(t, i+1))
 	}
 	mgr := nodes[len(nodes)-1]
@@ -116,7 +117,7 @@ func TestVersions(t *testing.T) {
 // withEngine calls do with the lab configured to start engines with the given dockerd.
 func (s *testCluster) withEngine(t *testing.T, dockerd string, do func(*lab.Lab) error) {
 	t.Helper()
-	l, err := lab.New(lab.Config{Name: s.lab.Name(), Dir: s.lab.Dir(), Exe: programs.LabHelper(t), Dockerd: dockerd, Images: s.images})
+	l, err := lab.New(lab.Config{Name: s.Lab.Name(), Dir: s.Lab.Dir(), Exe: programs.LabHelper(t), Dockerd: dockerd, Images: s.images})
 	if err == nil {
 		err = do(l)
 	}

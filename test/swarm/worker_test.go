@@ -42,7 +42,7 @@ func TestWorker_harmsOnlyItself(t *testing.T) {
 				"service ls":                  "not a swarm manager",
 				"swarm join-token -q manager": "not a swarm manager",
 			} {
-				out, _ := s.lab.Command(t.Context(), "n2", cli.Path, append([]string{"-H", host}, strings.Fields(command)...)...).CombinedOutput()
+				out, _ := s.Lab.Command(t.Context(), "n2", cli.Path, append([]string{"-H", host}, strings.Fields(command)...)...).CombinedOutput()
 				if !strings.Contains(string(out), want) || strings.Contains(string(out), "web.1.") {
 					t.Errorf("docker -H %s %s: %s", host, command, out)
 				}
@@ -79,7 +79,7 @@ func TestWorker_harmsOnlyItself(t *testing.T) {
 		eventually(t, func() error { return checkOutput(n1.docker("service", "ps", "--no-trunc", "own"), remedy) })
 		n1.docker("create", "-e", "constraint:node==n1", "own:1").wantError(t, remedy)
 
-		if out, err := exec.Command(s.exe, "image", "copy", "-H", n1.host, "--to", "n1", "own:1").CombinedOutput(); err != nil {
+		if out, err := exec.Command(s.Exe, "image", "copy", "-H", n1.host, "--to", "n1", "own:1").CombinedOutput(); err != nil {
 			t.Fatalf("skep image copy: %v\n%s", err, out)
 		}
 		w.waitForTasks(t, "own", 1)
@@ -99,7 +99,7 @@ func TestWorker_harmsOnlyItself(t *testing.T) {
 		eventually(t, func() error {
 			return checkOutput(n1.docker("info", "--format", "{{.Warnings}}"), `node n2 fails, because no manager has recorded them: ["planted"]`)
 		})
-		if err := s.lab.Kill(t.Context(), "n2"); err != nil {
+		if err := s.Lab.Kill(t.Context(), "n2"); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, func() error {

@@ -20,7 +20,7 @@ import (
 func TestTakeover(t *testing.T) {
 	t.Parallel()
 	s := newSwarm(t)
-	s.docker(t, s.nodes[0].Host(), "stack", "deploy", "--resolve-image=never", "-c", "testdata/stack.yml", "shop")
+	s.DockerAt(t, s.Nodes[0].Host(), "stack", "deploy", "--resolve-image=never", "-c", "testdata/stack.yml", "shop")
 	before := s.waitForTasks(t, 4)
 	requests := s.startRequests(t)
 	writes := s.startWriting()
@@ -29,8 +29,8 @@ func TestTakeover(t *testing.T) {
 		t.Run(way.name, func(t *testing.T) {
 			writes.preferSkep.Store(way.back == "")
 			s.takeover(t, way.back)
-			for _, n := range s.nodes {
-				if manages := s.docker(t, n.Host(), "info", "--format", "{{.Swarm.ControlAvailable}}"); manages != fmt.Sprint(way.back != "") {
+			for _, n := range s.Nodes {
+				if manages := s.DockerAt(t, n.Host(), "info", "--format", "{{.Swarm.ControlAvailable}}"); manages != fmt.Sprint(way.back != "") {
 					t.Errorf("the engine of %s is a manager: %s", n.Name, manages)
 				}
 			}
@@ -38,9 +38,9 @@ func TestTakeover(t *testing.T) {
 				t.Errorf("containers were\n%v\nand are\n%v", before, now)
 			}
 			// Tasks that are created now must find those that were there before.
-			host := s.nodes[1].host
+			host := s.Nodes[1].DaemonHost
 			if way.back != "" {
-				host = s.nodes[1].Host()
+				host = s.Nodes[1].Host()
 			}
 			s.scale(t, host, "shop_client=2")
 			s.waitForTasks(t, 5)
@@ -52,14 +52,14 @@ func TestTakeover(t *testing.T) {
 		}
 	}
 	requests.check(t)
-	writes.check(t, s.nodes[0].host)
+	writes.check(t, s.Nodes[0].DaemonHost)
 }
 
 // scale repeats docker service scale until it succeeds: on a busy machine, leaders change by themselves.
 func (s *swarm) scale(t *testing.T, host, replicas string) {
 	t.Helper()
 	labtest.Eventually(t, waitTimeout, func() error {
-		_, err := s.cli.Output(host, s.dir, "service", "scale", "--detach", replicas)
+		_, err := s.CLI.Output(host, s.Dir, "service", "scale", "--detach", replicas)
 		return err
 	})
 }
@@ -70,10 +70,10 @@ func (s *swarm) takeover(t *testing.T, flags ...string) {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	var all sync.WaitGroup
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		all.Go(func() {
-			args := append([]string{"takeover", "--host", n.host}, strings.Fields(strings.Join(flags, " "))...)
-			out, err := s.lab.Command(ctx, n.Name, labtest.Binary(t), args...).CombinedOutput()
+			args := append([]string{"takeover", "--host", n.DaemonHost}, strings.Fields(strings.Join(flags, " "))...)
+			out, err := s.Lab.Command(ctx, n.Name, labtest.Binary(t), args...).CombinedOutput()
 			if err != nil {
 				t.Errorf("skep takeover on %s: %v", n.Name, err)
 			}
@@ -90,7 +90,7 @@ func (s *swarm) takeover(t *testing.T, flags ...string) {
 func (s *swarm) tasks(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		var listed []struct{ ID string }
 		if err := labtest.Get(n.Host(), "/containers/json", &listed); err != nil {
 			t.Fatal(err)
@@ -126,13 +126,13 @@ type requests struct {
 // startRequests lets a task ask the tasks of another service, until it is stopped.
 func (s *swarm) startRequests(t *testing.T) *requests {
 	t.Helper()
-	for _, n := range s.nodes {
-		id := s.docker(t, n.Host(), "ps", "-q", "--filter", "name=shop_client")
+	for _, n := range s.Nodes {
+		id := s.DockerAt(t, n.Host(), "ps", "-q", "--filter", "name=shop_client")
 		if id == "" {
 			continue
 		}
 		r := &requests{output: &bytes.Buffer{}}
-		load := s.cli.Command(context.Background(), n.Host(), s.dir, "exec", "-i", id, "tiny", "load", "5", "http://tasks.web/")
+		load := s.CLI.Command(context.Background(), n.Host(), s.Dir, "exec", "-i", id, "tiny", "load", "5", "http://tasks.web/")
 		load.Stdout, load.Stderr = r.output, r.output
 		in, err := load.StdinPipe()
 		if err == nil {

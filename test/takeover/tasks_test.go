@@ -20,7 +20,7 @@ import (
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/takeover/tasks"
-	"github.com/skep/skep/test/programs"
+	"github.com/skep/skep/test/harness"
 )
 
 const (
@@ -54,61 +54,25 @@ networks:
 
 // tasksLab is a swarm in which each machine is two nodes: an engine that joined by itself, and skep.
 type tasksLab struct {
-	lab      *lab.Lab
-	cli      string
+	*harness.Swarm
 	host     string // of a manager, as in DOCKER_HOST
 	machines []lab.Machine
 }
 
 func newTasksLab(t *testing.T, machines int) *tasksLab {
 	t.Parallel()
-	labtest.Skip(t)
-	l := &tasksLab{cli: labtest.CLIs()[0].Path}
-	cfg := lab.Config{Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, tasksImage)}, DockerdFlags: labtest.NoFirewall()}
-	l.lab = labtest.Up(t, cfg, machines)
-	l.machines = l.lab.Machines()
-	dir, err := os.MkdirTemp("", "tk") // its path is short enough for unix sockets
-	if err != nil {
-		t.Fatal(err)
+	l := &tasksLab{Swarm: harness.Machines(t, harness.TinyLab(t, tasksImage), machines)}
+	l.host = l.Manager.DaemonHost
+	l.machines = l.Lab.Machines()
+	must(t, l.StartDaemons(t.Context()))
+	must(t, l.Init("--availability", "drain"))
+	for _, n := range l.Nodes[1:] {
+		must(t, l.Join(n, "worker", "--availability", "drain"))
 	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	var token string
-	for i, m := range l.machines {
-		host := "unix://" + filepath.Join(dir, m.Name+".sock")
-		p := &labtest.Process{Lab: l.lab, In: m.Name, Exe: "/usr/bin/env", Log: filepath.Join(dir, m.Name+".log"), Args: []string{
-			"DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1", labtest.Binary(t), "daemon", "--state-dir", filepath.Join(dir, m.Name), "-H", host,
-		}}
-		t.Cleanup(func() {
-			p.Stop(t)
-			if t.Failed() {
-				t.Logf("last log lines of %s:\n%s", m.Name, p.Tail(3000))
-			}
-		})
-		p.Start(t)
-		labtest.Eventually(t, 2*time.Minute, func() error { return labtest.Get(host, "/_ping", nil) })
-		if i == 0 {
-			l.host = host
-			l.docker(t, host, "swarm", "init", "--availability", "drain", "--advertise-addr", m.Addr.String())
-			token = l.docker(t, host, "swarm", "join-token", "-q", "worker")
-		} else {
-			l.docker(t, host, "swarm", "join", "--availability", "drain", "--token", token, l.machines[0].Addr.String()+":2377")
-		}
-		l.docker(t, m.Host(), "swarm", "join", "--advertise-addr", m.Addr.String(), "--token", token, l.machines[0].Addr.String()+":2377")
+	for _, engine := range l.OfEngines().Nodes {
+		must(t, l.Join(engine, "worker"))
 	}
 	return l
-}
-
-func (l *tasksLab) docker(t *testing.T, host string, args ...string) string {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	out, complaint, err := labtest.RunDocker(func() *exec.Cmd {
-		return exec.CommandContext(ctx, l.cli, append([]string{"-H", host}, args...)...)
-	})
-	if err != nil {
-		t.Fatalf("docker %s: %v\n%s", strings.Join(args, " "), err, complaint)
-	}
-	return strings.TrimSpace(out)
 }
 
 // deploy deploys the stack, and returns the IDs of its services, networks and running tasks when all run.
@@ -118,7 +82,7 @@ func (l *tasksLab) deploy(t *testing.T) string {
 	if err := os.WriteFile(file, []byte(tasksStack), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l.docker(t, l.host, "stack", "deploy", "--detach=true", "--resolve-image", "never", "-c", file, "shop")
+	l.DockerAt(t, l.host, "stack", "deploy", "--detach=true", "--resolve-image", "never", "-c", file, "shop")
 	l.awaitTasks(t)
 	return l.ids(t, "service", "ls", "-q") + l.ids(t, "network", "ls", "-q", "--no-trunc", "--filter", "scope=swarm") +
 		l.ids(t, "stack", "ps", "-q", "--no-trunc", "--filter", "desired-state=running", "shop")
@@ -126,7 +90,7 @@ func (l *tasksLab) deploy(t *testing.T) string {
 
 func (l *tasksLab) ids(t *testing.T, args ...string) string {
 	t.Helper()
-	all := strings.Fields(l.docker(t, l.host, args...))
+	all := strings.Fields(l.DockerAt(t, l.host, args...))
 	slices.Sort(all)
 	return strings.Join(all, " ") + "\n"
 }
@@ -151,7 +115,7 @@ func (l *tasksLab) awaitTasks(t *testing.T) {
 // container returns the newest container of a service on a machine.
 func (l *tasksLab) container(t *testing.T, m lab.Machine, service string) string {
 	t.Helper()
-	id, _, _ := strings.Cut(l.docker(t, m.Host(), "ps", "-q", "--filter", "label=com.docker.swarm.service.name="+service), "\n")
+	id, _, _ := strings.Cut(l.DockerAt(t, m.Host(), "ps", "-q", "--filter", "label=com.docker.swarm.service.name="+service), "\n")
 	if id == "" {
 		t.Fatalf("%s runs no task of %s", m.Name, service)
 	}
@@ -162,7 +126,7 @@ func (l *tasksLab) container(t *testing.T, m lab.Machine, service string) string
 func (l *tasksLab) asking(t *testing.T, m lab.Machine, service string, urls ...string) (stop func()) {
 	t.Helper()
 	var out bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), l.cli, append([]string{"-H", m.Host(), "exec", "-i", l.container(t, m, service), "tiny", "load", "10"}, urls...)...)
+	cmd := exec.CommandContext(t.Context(), l.CLI.Path, append([]string{"-H", m.Host(), "exec", "-i", l.container(t, m, service), "tiny", "load", "10"}, urls...)...)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	in, err := cmd.StdinPipe()
 	if err == nil {
@@ -185,7 +149,7 @@ func (l *tasksLab) asking(t *testing.T, m lab.Machine, service string, urls ...s
 // connection reads from a URL in a container until the response ends, and sends the outcome.
 func (l *tasksLab) connection(t *testing.T, m lab.Machine, service, url string) chan string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), l.cli, "-H", m.Host(), "exec", l.container(t, m, service), "tiny", "follow", url)
+	cmd := exec.CommandContext(t.Context(), l.CLI.Path, "-H", m.Host(), "exec", l.container(t, m, service), "tiny", "follow", url)
 	over := make(chan string, 1)
 	go func() {
 		out, err := cmd.CombinedOutput()
@@ -224,7 +188,7 @@ func TestTasksMoveFromEngines(t *testing.T) {
 
 	home := l.volumeHosts(t)
 	first := l.machines[0]
-	l.docker(t, first.Host(), "run", "-d", "--name", "guest", "--network", "shop_open", "--network-alias", "visitor", tasksImage, "tiny", "serve", ":8080")
+	l.DockerAt(t, first.Host(), "run", "-d", "--name", "guest", "--network", "shop_open", "--network-alias", "visitor", tasksImage, "tiny", "serve", ":8080")
 	stopOld := l.asking(t, first, "shop_client", "http://tasks.web:8080/", "http://web:8080/")
 	var stopNew func()
 	gate := tasksGate{api, func(service string) {
@@ -254,22 +218,22 @@ func TestTasksMoveFromEngines(t *testing.T) {
 		t.Errorf("the swarm has %d nodes (%v), want %d", len(nodes), err, len(l.machines))
 	}
 	for _, m := range l.machines {
-		if state := l.docker(t, m.Host(), "info", "--format", "{{.Swarm.LocalNodeState}}"); state != "inactive" {
+		if state := l.DockerAt(t, m.Host(), "info", "--format", "{{.Swarm.LocalNodeState}}"); state != "inactive" {
 			t.Errorf("the engine of %s is %s in its swarm", m.Name, state)
 		}
-		if left := l.docker(t, m.Host(), "network", "ls", "--filter", "driver=overlay"); strings.Contains(left, "shop_") {
+		if left := l.DockerAt(t, m.Host(), "network", "ls", "--filter", "driver=overlay"); strings.Contains(left, "shop_") {
 			t.Errorf("the engine of %s keeps its network:\n%s", m.Name, left)
 		}
 		for _, service := range []string{"web", "client"} {
-			l.docker(t, m.Host(), "exec", l.container(t, m, "shop_"+service), "tiny", "get", "http://tasks.web:8080/", "http://client:8080/")
+			l.DockerAt(t, m.Host(), "exec", l.container(t, m, "shop_"+service), "tiny", "get", "http://tasks.web:8080/", "http://client:8080/")
 		}
 	}
 	// A container outside of services has changed to skep's network.
-	l.docker(t, first.Host(), "exec", "guest", "tiny", "get", "http://tasks.web:8080/")
+	l.DockerAt(t, first.Host(), "exec", "guest", "tiny", "get", "http://tasks.web:8080/")
 	labtest.Eventually(t, time.Minute, func() error {
-		return exec.Command(l.cli, "-H", l.machines[1].Host(), "exec", l.container(t, l.machines[1], "shop_web"), "tiny", "get", "http://guest:8080/", "http://visitor:8080/").Run()
+		return exec.Command(l.CLI.Path, "-H", l.machines[1].Host(), "exec", l.container(t, l.machines[1], "shop_web"), "tiny", "get", "http://guest:8080/", "http://visitor:8080/").Run()
 	})
-	if all := l.docker(t, l.host, "stack", "ps", "-q", "shop"); len(strings.Fields(all)) != 10 {
+	if all := l.DockerAt(t, l.host, "stack", "ps", "-q", "shop"); len(strings.Fields(all)) != 10 {
 		t.Errorf("each of 5 tasks must be replaced once, but there were %d tasks", len(strings.Fields(all)))
 	}
 	moved := l.deploy(t)
@@ -281,8 +245,8 @@ func TestTasksMoveFromEngines(t *testing.T) {
 		t.Errorf("the same stack file changed\n%s\nto\n%s", moved, again)
 	}
 	t.Run("a replica stays with its volume", func(t *testing.T) {
-		l.docker(t, l.host, "node", "update", "--availability", "pause", home)
-		l.docker(t, l.host, "service", "update", "--detach", "--force", "shop_db")
+		l.DockerAt(t, l.host, "node", "update", "--availability", "pause", home)
+		l.DockerAt(t, l.host, "service", "update", "--detach", "--force", "shop_db")
 		labtest.Eventually(t, time.Minute, func() error {
 			var info struct{ Warnings []string }
 			err := labtest.Get(l.host, "/info", &info)
@@ -292,7 +256,7 @@ func TestTasksMoveFromEngines(t *testing.T) {
 			}
 			return err
 		})
-		l.docker(t, l.host, "node", "update", "--availability", "active", home)
+		l.DockerAt(t, l.host, "node", "update", "--availability", "active", home)
 		l.awaitTasks(t)
 		if now := l.volumeHosts(t); now != home {
 			t.Errorf("the volume was on %s, and is on %s", home, now)
@@ -305,7 +269,7 @@ func (l *tasksLab) volumeHosts(t *testing.T) string {
 	t.Helper()
 	var names []string
 	for _, m := range l.machines {
-		if strings.Contains(l.docker(t, m.Host(), "volume", "ls", "-q"), "shop_data") {
+		if strings.Contains(l.DockerAt(t, m.Host(), "volume", "ls", "-q"), "shop_data") {
 			names = append(names, m.Name)
 		}
 	}

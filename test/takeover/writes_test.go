@@ -35,7 +35,7 @@ type writes struct {
 // startWriting changes the swarm through the first machine's engine or skep. A request to an engine that
 // is being demoted hangs until Docker gives it up, so users should change to the new managers before.
 func (s *swarm) startWriting() *writes {
-	w := &writes{engine: s.nodes[0].Host(), skep: s.nodes[0].host, stopped: make(chan struct{}), ended: make(chan struct{})}
+	w := &writes{engine: s.Nodes[0].Host(), skep: s.Nodes[0].DaemonHost, stopped: make(chan struct{}), ended: make(chan struct{})}
 	go w.run()
 	return w
 }

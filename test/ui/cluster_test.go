@@ -19,6 +19,7 @@ import (
 
 	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
+	"github.com/skep/skep/test/harness"
 	"github.com/skep/skep/test/programs"
 )
 
@@ -28,18 +29,9 @@ const (
 	waitTimeout = 2 * time.Minute
 )
 
-// TestMain configures engines and skep to start services from an image that is in no registry.
-func TestMain(m *testing.M) {
-	if err := os.Setenv("DOCKER_SERVICE_PREFER_OFFLINE_IMAGE", "1"); err != nil {
-		panic(err)
-	}
-	os.Exit(m.Run())
-}
-
 // cluster is two machines: a swarm with n1 as its manager, or the engines of skep manage.
 type cluster struct {
-	skep string
-	dir  string // its path is short enough for unix sockets
+	*harness.Swarm
 	host string // of n1
 	api  *client.Client
 	// ofSkep is set for a swarm with managers of skep.
@@ -47,25 +39,21 @@ type cluster struct {
 }
 
 // newMachines starts two engines.
-func newMachines(t *testing.T) (*cluster, *lab.Lab) {
+func newMachines(t *testing.T) *cluster {
 	t.Helper()
 	chromium(t)
 	labtest.Skip(t)
-	dir, err := os.MkdirTemp("", "ui")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	c := &cluster{skep: labtest.Binary(t), dir: dir}
-	l := labtest.Up(t, lab.Config{Exe: programs.LabHelper(t), Images: []string{shellImage(t)}, DockerdFlags: labtest.NoFirewall()}, 2)
-	return c, l
+	cfg := lab.Config{Images: []string{shellImage(t)}, DockerdFlags: labtest.NoFirewall()}
+	return &cluster{Swarm: harness.Machines(t, cfg, 2)}
 }
 
 // newManager starts skep manage in front of two engines.
 func newManager(t *testing.T) *cluster {
 	t.Helper()
-	c, l := newMachines(t)
-	c.host = c.start(t, l, lab.Hub, "manage", "nodes://"+l.Machines()[0].TCP()+","+l.Machines()[1].TCP())
+	c := newMachines(t)
+	base := filepath.Join(c.Dir, "manage")
+	c.host = "unix://" + base + ".sock"
+	c.Spawn(t, lab.Hub, "manage", c.Exe, "manage", "--state-dir", base, "-H", c.host, "nodes://"+c.Nodes[0].TCP()+","+c.Nodes[1].TCP())
 	c.api = connect(t, c.host)
 	return c
 }
@@ -73,50 +61,17 @@ func newManager(t *testing.T) *cluster {
 // newCluster starts a swarm of skep, or of Docker Engines alone.
 func newCluster(t *testing.T, ofSkep bool) *cluster {
 	t.Helper()
-	c, l := newMachines(t)
+	c := newMachines(t)
 	c.ofSkep = ofSkep
-	var hosts []string
-	for _, m := range l.Machines() {
-		host := m.Host()
-		if ofSkep {
-			host = c.start(t, l, m.Name, "daemon")
-		}
-		hosts = append(hosts, host)
+	if !ofSkep {
+		c.Swarm = c.OfEngines()
 	}
-	c.host, c.api = hosts[0], connect(t, hosts[0])
-	worker := connect(t, hosts[1])
-	first, second := l.Machines()[0].Addr.String(), l.Machines()[1].Addr.String()
-	if _, err := c.api.SwarmInit(t.Context(), client.SwarmInitOptions{ListenAddr: "0.0.0.0:2377", AdvertiseAddr: first}); err != nil {
+	if err := c.Form(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	s, err := c.api.SwarmInspect(t.Context(), client.SwarmInspectOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := worker.SwarmJoin(t.Context(), client.SwarmJoinOptions{
-		ListenAddr: "0.0.0.0:2377", AdvertiseAddr: second, RemoteAddrs: []string{first + ":2377"}, JoinToken: s.Swarm.JoinTokens.Worker,
-	}); err != nil {
-		t.Fatal(err)
-	}
+	c.host = c.Manager.DaemonHost
+	c.api = connect(t, c.host)
 	return c
-}
-
-// start runs skep on a machine, and returns the address of its API.
-func (c *cluster) start(t *testing.T, l *lab.Lab, machine string, args ...string) (host string) {
-	t.Helper()
-	host = "unix://" + filepath.Join(c.dir, machine+".sock")
-	p := &labtest.Process{
-		Lab: l, In: machine, Exe: c.skep, Log: filepath.Join(c.dir, machine+".log"),
-		Args: append(args, "--state-dir", filepath.Join(c.dir, machine), "-H", host),
-	}
-	p.Start(t)
-	t.Cleanup(func() {
-		p.Stop(t)
-		if t.Failed() {
-			t.Logf("last log lines of skep on %s:\n%s", machine, p.Tail(3000))
-		}
-	})
-	return host
 }
 
 // connect waits until an API answers.
@@ -183,14 +138,14 @@ var linkPattern = regexp.MustCompile(`http://127\.0\.0\.1:\S+`)
 // startUI runs skep ui, and returns the link to its first page.
 func (c *cluster) startUI(t *testing.T) string {
 	t.Helper()
-	path := filepath.Join(c.dir, "ui.log")
+	path := filepath.Join(c.Dir, "ui.log")
 	output, err := os.Create(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer output.Close()
-	cmd := exec.Command(c.skep, "ui", "--host", c.host, "--no-browser")
-	cmd.Env = append(os.Environ(), "HOME="+c.dir)
+	cmd := exec.Command(c.Exe, "ui", "--host", c.host, "--no-browser")
+	cmd.Env = append(os.Environ(), "HOME="+c.Dir)
 	cmd.Stdout, cmd.Stderr = output, output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"github.com/skep/skep/test/clienttest"
 )
 
-// clientStack keeps its task away from the manager that is asked: those of 08d4fdfa cannot forward to their own tasks.
+// clientStack keeps its task away from the manager that is asked, so that its data can move between two others.
 const clientStack = `
 services:
   db:
@@ -26,12 +26,12 @@ volumes: {data: }
 // testClient runs the commands of one version of skep against managers of the other. The swarm must have no
 // containers, and has none afterwards.
 func (s *swarm) testClient(t *testing.T, exe string) {
-	manager := s.nodes[0]
+	manager := s.Nodes[0]
 	stack := s.version(exe)
 	service := stack + "_db"
 	replica := stack + "_db.1"
 	volume := stack + "_data"
-	c := clienttest.New(t, s.lab, exe, manager.host)
+	c := clienttest.New(t, s.Lab, exe, manager.DaemonHost)
 
 	file := filepath.Join(t.TempDir(), "compose.yaml")
 	for _, hostname := range []string{"first", "second"} {
@@ -68,11 +68,7 @@ func (s *swarm) testClient(t *testing.T, exe string) {
 	other := map[string]string{"n2": "n3", "n3": "n2"}[home]
 	c.Docker(t, "service", "scale", "--detach", service+"=0").Output()
 	s.waitForContainers(t, 0)
-	importing := []string{"volume", "import", volume}
-	if exe == s.new { // older releases lack the flag
-		importing = append(importing, "--yes")
-	}
-	c.Skep(t, importing...).Input(clienttest.Archive(t, "row", "imported")).Output()
+	c.Skep(t, "volume", "import", "--yes", volume).Input(clienttest.Archive(t, "row", "imported")).Output()
 	c.Docker(t, "service", "scale", "--detach", service+"=1").Output()
 	wantDataOn(home)
 	c.Skep(t, "volume", "move", volume, other).Output()
@@ -92,6 +88,6 @@ func (s *swarm) testClient(t *testing.T, exe string) {
 // removeStack removes the only stack, and waits until its containers are gone.
 func (s *swarm) removeStack(t *testing.T, stack string) {
 	t.Helper()
-	s.docker(t, s.nodes[0].host, "stack", "rm", stack)
+	s.DockerAt(t, s.Nodes[0].DaemonHost, "stack", "rm", stack)
 	s.waitForContainers(t, 0)
 }

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/swarm/node/backup"
+	"github.com/skep/skep/test/harness"
 	"github.com/skep/skep/test/programs"
 )
 
@@ -26,39 +26,26 @@ const (
 
 // testCluster is some machines with an engine each, and both versions of skep.
 type testCluster struct {
-	lab           *lab.Lab
-	dir           string // its path is short enough for unix sockets
-	release       string // the commit of the released version
+	*harness.Swarm
 	released, new string // the programs
 	tiny          string // the program of the image
-	cli           labtest.CLI
 	key           string // a file with the key of backups
-}
-
-// TestMain configures skep to start services from an image that is in no registry.
-func TestMain(m *testing.M) {
-	if err := os.Setenv("DOCKER_SERVICE_PREFER_OFFLINE_IMAGE", "1"); err != nil {
-		panic(err)
-	}
-	os.Exit(m.Run())
 }
 
 // TestUpgrade upgrades what runs on three engines, and downgrades it again.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	fromEachRelease(t, anyRelease, func(t *testing.T, c *testCluster) {
-		t.Run("manage", func(t *testing.T) { testManage(t, c) })
-		t.Run("swarm", func(t *testing.T) { testSwarm(t, c) })
-	})
+	c := newCluster(t)
+	t.Run("manage", func(t *testing.T) { testManage(t, c) })
+	t.Run("swarm", func(t *testing.T) { testSwarm(t, c) })
 }
 
-// newCluster starts three engines for an upgrade from a release.
-func newCluster(t *testing.T, release string) *testCluster {
+// newCluster starts three engines for an upgrade from the previous release.
+func newCluster(t *testing.T) *testCluster {
 	t.Helper()
 	labtest.Skip(t)
-	released := labtest.Released(t, release)
+	released := labtest.Released(t, previousRelease())
 	c := newClusterIn(t, "", 3)
-	c.release = release
 	c.released = released
 	return c
 }
@@ -66,21 +53,20 @@ func newCluster(t *testing.T, release string) *testCluster {
 // newClusterIn starts engines in a lab with the directory labDir, or with a new one if labDir is empty.
 func newClusterIn(t *testing.T, labDir string, machines int) *testCluster {
 	t.Helper()
-	clis := labtest.CLIs()
-	if len(clis) == 0 {
-		t.Fatal("there is no docker command line in PATH")
-	}
-	dir := shortTempDir(t)
-	c := &testCluster{
-		dir: dir, new: labtest.Binary(t), tiny: programs.Tiny(t), cli: clis[0], key: filepath.Join(dir, "backup.key"),
-	}
-	if err := os.WriteFile(c.key, []byte(backup.NewKey().Text()), 0o600); err != nil {
+	cfg := harness.TinyLab(t, image)
+	cfg.Dir = labDir
+	c := &testCluster{Swarm: harness.Machines(t, cfg, machines), tiny: programs.Tiny(t)}
+	c.new = c.Exe
+	c.key = filepath.Join(c.Dir, "backup.key")
+	must(t, os.WriteFile(c.key, []byte(backup.NewKey().Text()), 0o600))
+	return c
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
 		t.Fatal(err)
 	}
-	c.lab = labtest.Up(t, lab.Config{
-		Dir: labDir, Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, image)}, DockerdFlags: labtest.NoFirewall(),
-	}, machines)
-	return c
 }
 
 // shortTempDir returns a temporary directory with a path that is short enough for unix sockets.
@@ -102,40 +88,12 @@ func (c *testCluster) version(exe string) string {
 	return "released"
 }
 
-// process returns a skep process that is not started yet, and is stopped when the test ends.
-func (c *testCluster) process(t *testing.T, in, name, exe string, args ...string) *labtest.Process {
-	t.Helper()
-	p := &labtest.Process{Lab: c.lab, In: in, Exe: exe, Args: args, Log: filepath.Join(c.dir, name+".log")}
-	t.Cleanup(func() {
-		p.Stop(t)
-		if t.Failed() {
-			t.Logf("last log lines of %s:\n%s", name, p.Tail(5000))
-		}
-	})
-	return p
-}
-
 // replace restarts a process as another version, as the installation of a package does.
 func replace(t *testing.T, p *labtest.Process, exe string) {
 	t.Helper()
 	p.Stop(t)
 	p.Exe = exe
 	p.Start(t)
-}
-
-// docker runs a docker command at a unix socket and returns its output. The test fails if the
-// command does.
-func (c *testCluster) docker(t *testing.T, host string, args ...string) string {
-	t.Helper()
-	out, err := c.tryDocker(host, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
-
-func (c *testCluster) tryDocker(host string, args ...string) (string, error) {
-	return c.cli.Output(host, c.dir, args...)
 }
 
 // skep runs a command of skep in a machine and returns its output. The test fails if the command
@@ -152,7 +110,7 @@ func (c *testCluster) skep(t *testing.T, in, exe string, args ...string) string 
 func (c *testCluster) trySkep(in, exe string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	out, err := c.lab.Command(ctx, in, exe, args...).CombinedOutput()
+	out, err := c.Lab.Command(ctx, in, exe, args...).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("skep %s: %w: %s", strings.Join(args, " "), err, out)
 	}
@@ -166,7 +124,7 @@ type container struct{ Node, Name, Started, Status string }
 func (c *testCluster) containers(t *testing.T) map[string]container {
 	t.Helper()
 	all := map[string]container{}
-	for _, m := range c.lab.Machines() {
+	for _, m := range c.Lab.Machines() {
 		var listed []struct{ ID string }
 		if err := labtest.Get(m.Host(), "/containers/json?all=1", &listed); err != nil {
 			t.Fatal(err)

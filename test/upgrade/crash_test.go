@@ -131,14 +131,7 @@ func labMachines(s *shellswarm.Swarm, newProgram string) []*labMachine {
 	return machines
 }
 
-func (m *labMachine) hasEnded() bool {
-	select {
-	case <-m.swarm.Daemons[m.name].Done():
-		return true
-	default:
-		return false
-	}
-}
+func (m *labMachine) hasEnded() bool { return !m.swarm.Daemons[m.name].IsRunning() }
 
 func (m *labMachine) Survey(context.Context) (machine.Facts, error) {
 	facts := machine.Facts{

@@ -22,8 +22,7 @@ import (
 // label for rescheduling, and would remove a replacement that has not started yet.
 func testManage(t *testing.T, c *testCluster) {
 	const hubAddr = "127.0.0.1:2378"
-	hub := c.process(t, lab.Hub, "hub", c.released, "hub", "--listen", hubAddr, "--data", filepath.Join(c.dir, "hub.db"))
-	hub.Start(t)
+	hub := c.Spawn(t, lab.Hub, "hub", c.released, "hub", "--listen", hubAddr, "--data", filepath.Join(c.Dir, "hub.db"))
 	var token string
 	labtest.Eventually(t, waitTimeout, func() (err error) {
 		token, err = c.trySkep(lab.Hub, c.released, "create", "--hub", "http://"+hubAddr)
@@ -31,8 +30,8 @@ func testManage(t *testing.T, c *testCluster) {
 	})
 	discovery := "token://" + hubAddr + "/" + token
 	var engines []string
-	for _, m := range c.lab.Machines() {
-		c.process(t, lab.Hub, "join-"+m.Name, c.released, "join", "--advertise", m.TCP(), discovery).Start(t)
+	for _, m := range c.Lab.Machines() {
+		c.Spawn(t, lab.Hub, "join-"+m.Name, c.released, "join", "--advertise", m.TCP(), discovery)
 		engines = append(engines, m.TCP())
 	}
 	checkDiscovery := func(exe string) {
@@ -47,11 +46,10 @@ func testManage(t *testing.T, c *testCluster) {
 	}
 	checkDiscovery(c.released)
 
-	host := "unix://" + filepath.Join(c.dir, "manage.sock")
-	manager := c.process(t, lab.Hub, "manage", c.released, "manage", "--state-dir", filepath.Join(c.dir, "manage"), "-H", host, discovery)
-	manager.Start(t)
+	host := "unix://" + filepath.Join(c.Dir, "manage.sock")
+	manager := c.Spawn(t, lab.Hub, "manage", c.released, "manage", "--state-dir", filepath.Join(c.Dir, "manage"), "-H", host, discovery)
 	labtest.Eventually(t, waitTimeout, func() error {
-		_, err := c.tryDocker(host, "run", "-d", "--name", "moving", "-e", "reschedule:on-node-failure", "-e", "constraint:node==~n3", image, "tiny", "sleep")
+		_, err := c.TryDocker(host, "run", "-d", "--name", "moving", "-e", "reschedule:on-node-failure", "-e", "constraint:node==~n3", image, "tiny", "sleep")
 		return err
 	})
 	for _, exe := range []string{c.new, c.released} {
@@ -90,14 +88,14 @@ func testManage(t *testing.T, c *testCluster) {
 // hideEngine adds (-I) or removes (-D) a rule that cuts the managers off from an engine.
 func (c *testCluster) hideEngine(t *testing.T, action, machine string) {
 	t.Helper()
-	machines := c.lab.Machines()
+	machines := c.Lab.Machines()
 	i := slices.IndexFunc(machines, func(m lab.Machine) bool { return m.Name == machine })
 	host, port, err := net.SplitHostPort(machines[i].TCP())
 	if err != nil {
 		t.Fatal(err)
 	}
 	rule := []string{"-w", action, "OUTPUT", "-d", host, "-p", "tcp", "--dport", port, "-j", "DROP"}
-	if out, err := c.lab.Command(t.Context(), lab.Hub, "iptables", rule...).CombinedOutput(); err != nil {
+	if out, err := c.Lab.Command(t.Context(), lab.Hub, "iptables", rule...).CombinedOutput(); err != nil {
 		t.Fatalf("iptables %v: %v: %s", rule, err, out)
 	}
 }

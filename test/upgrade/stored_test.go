@@ -31,7 +31,7 @@ func TestStoredData_opens(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the stored services have an image for amd64")
 	}
-	for _, release := range releasesBetween() {
+	for _, release := range releases() {
 		t.Run("of "+release, func(t *testing.T) {
 			labtest.Skip(t)
 			if _, err := os.Stat(storedArchive(release)); err != nil {
@@ -42,7 +42,8 @@ func TestStoredData_opens(t *testing.T) {
 			s := onDisk(t, filepath.Join(dir, "ext4.img"), 2)
 			s.bootStoredDisks(t)
 			s.provideStoredImage(t)
-			s.startDaemons(t, s.new, storedFlags(release))
+			s.configureStored(release)
+			must(t, s.StartDaemons(t.Context()))
 			for _, kind := range storedKindsOf(release) {
 				t.Run(kind.name, func(t *testing.T) { kind.check(s, t) })
 			}
@@ -61,9 +62,10 @@ func TestStoredData_write(t *testing.T) {
 		s := onDisk(t, image, 3)
 		s.released = labtest.Released(t, *releaseToStore)
 		s.provideStoredImage(t)
-		s.startDaemons(t, s.released, storedFlags(*releaseToStore))
+		s.UseProgram(s.released)
+		s.configureStored(*releaseToStore)
 		// The certificates must not expire while the image is in use. Those of the swarm's CA last 20 years.
-		s.join(t, "worker", "--cert-expiry=170000h")
+		must(t, s.Form(t.Context(), 1, "--cert-expiry=170000h"))
 		for _, kind := range storedKindsOf(*releaseToStore) {
 			kind.store(s, t)
 		}
@@ -75,13 +77,14 @@ func TestStoredData_write(t *testing.T) {
 	}
 }
 
-// storedFlags returns the flags of skep daemon for the data of a release.
-func storedFlags(release string) func(machine string) []string {
-	flags := []string{"--state-dir", storedStateDir}
-	if !isBefore(release, release020) {
-		flags = append(flags, "--user-socket", "/run/skep-users.sock")
+// configureStored gives the daemons the flags for the data of a release.
+func (s *swarm) configureStored(release string) {
+	for _, n := range s.Nodes {
+		n.UseStateDir(storedStateDir)
 	}
-	return func(string) []string { return flags }
+	if !isBefore(release, release020) {
+		s.AddFlags("--user-socket", "/run/skep-users.sock")
+	}
 }
 
 func storedArchive(release string) string {
@@ -99,32 +102,35 @@ func onDisk(t *testing.T, image string, machines int) *swarm {
 // storedImage is the image of all stored services.
 const storedImage = "stored:1"
 
-// provideStoredImage gives each machine storedImage, and the program tiny in /run/programs.
+// provideStoredImage gives each machine storedImage, storedRepository, and the program tiny in /run/programs.
 //
 // A stored service asks for the ID that its image had when it was stored. The ID of an image with a program would change
 // with each compiler, so this image has none, and the services mount the program.
 func (s *swarm) provideStoredImage(t *testing.T) {
 	t.Helper()
-	file := filepath.Join(s.dir, "stored.tar")
+	file := filepath.Join(s.Dir, "stored.tar")
 	if err := labtest.SaveImage(file, map[string][]byte{"empty": nil}, storedImage); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.lab.Load(t.Context(), file); err != nil {
+	if err := s.Lab.Load(t.Context(), file); err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range s.lab.Machines() {
+	repository := filepath.Join(filepath.Dir(s.Lab.Dir()), "repository")
+	must(t, os.MkdirAll(repository, 0o700))
+	for _, m := range s.Lab.Machines() {
 		s.skep(t, m.Name, "install", "-D", s.tiny, "/run/programs/tiny")
+		s.skep(t, m.Name, "ln", "-s", repository, storedRepository)
 	}
 }
 
 // keepDisks ends the lab, and leaves only the data of n1 and n2 in the image.
 func (s *swarm) keepDisks(t *testing.T) {
 	t.Helper()
-	for _, n := range s.nodes {
-		n.Stop(t)
+	for _, n := range s.Nodes {
+		n.Daemon.Stop(t)
 	}
-	s.moveData(t, s.lab.Dir(), s.storedDir())
-	if err := s.lab.Down(t.Context()); err != nil {
+	s.moveData(t, s.Lab.Dir(), s.storedDir())
+	if err := s.Lab.Down(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	run(t, "sync", "--file-system", s.storedDir())
@@ -134,20 +140,20 @@ func (s *swarm) keepDisks(t *testing.T) {
 // bootStoredDisks boots n1 and n2 again, with the data that keepDisks has left in the image.
 func (s *swarm) bootStoredDisks(t *testing.T) {
 	t.Helper()
-	s.moveData(t, s.storedDir(), s.lab.Dir())
-	if err := s.lab.Start(t.Context(), "n1", "n2"); err != nil {
+	s.moveData(t, s.storedDir(), s.Lab.Dir())
+	if err := s.Lab.Start(t.Context(), "n1", "n2"); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (s *swarm) storedDir() string { return filepath.Join(filepath.Dir(s.lab.Dir()), "stored") }
+func (s *swarm) storedDir() string { return filepath.Join(filepath.Dir(s.Lab.Dir()), "stored") }
 
 // moveData cuts the power of n1 and n2, and moves what skep and its users store on them to another directory. Images
 // and containers are left out: they belong to the engine, which may have another version in a later run.
 func (s *swarm) moveData(t *testing.T, from, to string) {
 	t.Helper()
 	for _, machine := range []string{"n1", "n2"} {
-		if err := s.lab.Crash(t.Context(), machine); err != nil {
+		if err := s.Lab.Crash(t.Context(), machine); err != nil {
 			t.Fatal(err)
 		}
 		for _, path := range []string{"srv", "data/volumes", "data/engine-id", "data/skep-standby"} {

@@ -8,15 +8,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
-	"github.com/skep/skep/test/programs"
+	"github.com/skep/skep/test/harness"
 	"github.com/skep/skep/test/users/usertest"
 )
 
@@ -29,73 +26,29 @@ const (
 	accountSocket = "/run/skep-users.sock"
 )
 
-// TestMain configures skep to start services from images that are in no registry.
-func TestMain(m *testing.M) {
-	if err := os.Setenv("DOCKER_SERVICE_PREFER_OFFLINE_IMAGE", "1"); err != nil {
-		panic(err)
-	}
-	os.Exit(m.Run())
-}
-
 // swarm is two managers that serve users.
 type swarm struct {
-	lab    *lab.Lab
-	exe    string
-	dir    string // its path is short enough for unix sockets
-	cli    labtest.CLI
+	*harness.Swarm
 	n1, n2 *node
 }
 
 type node struct {
-	lab.Machine
-	admin    usertest.Admin
-	daemon   *labtest.Process
-	stateDir string
+	*harness.Node
+	admin usertest.Admin
 }
 
 func newSwarm(t *testing.T) *swarm {
 	t.Helper()
-	labtest.Skip(t)
-	clis := labtest.CLIs()
-	if len(clis) == 0 {
-		t.Fatal("there is no docker command line in PATH")
-	}
-	s := &swarm{exe: labtest.Binary(t), cli: clis[0]}
-	s.lab = labtest.Up(t, lab.Config{
-		Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, image)}, DockerdFlags: labtest.NoFirewall(),
-	}, 2)
-	s.dir = filepath.Join(s.lab.Dir(), "skep")
-	must(t, os.Mkdir(s.dir, 0o700))
-	s.n1, s.n2 = s.newNode(t, s.lab.Machines()[0]), s.newNode(t, s.lab.Machines()[1])
-	s.docker(t, s.n1, "swarm", "init", "--advertise-addr", s.n1.Addr.String())
-	token := s.docker(t, s.n1, "swarm", "join-token", "-q", "manager")
-	s.docker(t, s.n2, "swarm", "join", "--advertise-addr", s.n2.Addr.String(), "--token", token, s.n1.Addr.String())
-	eventually(t, func() error { return labtest.Get(s.n2.admin.Host, "/nodes/n2", nil) })
+	s := &swarm{Swarm: harness.Machines(t, harness.TinyLab(t, image), 2)}
+	s.AddFlags(usertest.ListenFlag, "--user-socket", accountSocket)
+	must(t, s.Form(t.Context(), 2))
+	s.n1, s.n2 = s.newNode(s.Nodes[0]), s.newNode(s.Nodes[1])
+	eventually(t, func() error { return labtest.Get(s.n2.DaemonHost, "/nodes/n2", nil) })
 	return s
 }
 
-func (s *swarm) newNode(t *testing.T, m lab.Machine) *node {
-	t.Helper()
-	base := filepath.Join(s.dir, m.Name)
-	n := &node{Machine: m, stateDir: base}
-	n.admin = usertest.Admin{Lab: s.lab, Exe: s.exe, CLI: s.cli, Host: "unix://" + base + ".sock"}
-	n.daemon = &labtest.Process{Lab: s.lab, In: m.Name, Exe: s.exe, Log: base + ".log", Args: []string{
-		"daemon", "--state-dir", base, "-H", n.admin.Host, usertest.ListenFlag, "--user-socket", accountSocket,
-	}}
-	t.Cleanup(func() {
-		n.daemon.Stop(t)
-		if t.Failed() {
-			t.Logf("last log lines of %s:\n%s", n.Name, n.daemon.Tail(3000))
-		}
-	})
-	n.start(t)
-	return n
-}
-
-func (n *node) start(t *testing.T) {
-	t.Helper()
-	n.daemon.Start(t)
-	eventually(t, func() error { return labtest.Get(n.admin.Host, "/_ping", nil) })
+func (s *swarm) newNode(n *harness.Node) *node {
+	return &node{Node: n, admin: usertest.Admin{Lab: s.Lab, Exe: s.Exe, CLI: s.CLI, Host: n.DaemonHost}}
 }
 
 // user runs a subcommand of skep user at the node.
@@ -122,16 +75,14 @@ func (n *node) get(u *usertest.User) error {
 
 func (s *swarm) docker(t *testing.T, n *node, args ...string) string {
 	t.Helper()
-	out, err := s.cli.Output(n.admin.Host, s.dir, args...)
-	must(t, err)
-	return out
+	return s.DockerAt(t, n.DaemonHost, args...)
 }
 
 // inMachine runs a program in a machine. The error has its output.
 func (s *swarm) inMachine(n *node, program string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	out, err := s.lab.Command(ctx, n.Name, program, args...).CombinedOutput()
+	out, err := s.Lab.Command(ctx, n.Name, program, args...).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("%s %s: %w: %s", program, strings.Join(args, " "), err, out)
 	}
@@ -147,7 +98,7 @@ type stream struct {
 // follow starts a docker command with an open input, and waits for its first line.
 func (s *swarm) follow(t *testing.T, u *usertest.User, args ...string) *stream {
 	t.Helper()
-	cmd := u.Command(t.Context(), s.cli.Path, args...)
+	cmd := u.Command(t.Context(), s.CLI.Path, args...)
 	_, err := cmd.StdinPipe()
 	must(t, err)
 	out, err := cmd.StdoutPipe()

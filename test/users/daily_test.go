@@ -55,7 +55,7 @@ func TestDailyWork_ofADeployerOutsideTheNodes(t *testing.T) {
 	p := shop{swarm: newSwarm(t), dir: filepath.Join(t.TempDir(), "shop"), psql: programs.PostgresDir(t) + "/psql"}
 	must(t, os.Mkdir(p.dir, 0o755))
 	p.deployer = p.n1.admin.Add(t, "ci", "--role", "deployer", "--stack", "shop")
-	must(t, p.lab.Load(t.Context(), labtest.ImageTar(t, "database:1", programs.PostgresFiles(t)), "n2"))
+	must(t, p.Lab.Load(t.Context(), labtest.ImageTar(t, "database:1", programs.PostgresFiles(t)), "n2"))
 
 	p.release(t, "one", "")
 	logs := p.start(t, "logs", "-f")
@@ -97,7 +97,7 @@ func (p shop) command(t *testing.T, u *usertest.User, program string, args ...st
 // want runs skep as the deployer, and returns its output, which must have a text.
 func (p shop) want(t *testing.T, text string, args ...string) string {
 	t.Helper()
-	out, err := p.command(t, p.deployer, p.exe, args...).CombinedOutput()
+	out, err := p.command(t, p.deployer, p.Exe, args...).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), text) {
 		t.Fatalf("skep %q: %v, want %q in:\n%s", args, err, text, out)
 	}
@@ -107,7 +107,7 @@ func (p shop) want(t *testing.T, text string, args ...string) string {
 // start starts skep as the deployer, and returns all that it prints. It ends with the test.
 func (p shop) start(t *testing.T, args ...string) *bufio.Scanner {
 	t.Helper()
-	cmd := p.command(t, p.deployer, p.exe, args...)
+	cmd := p.command(t, p.deployer, p.Exe, args...)
 	out, err := cmd.StdoutPipe()
 	must(t, err)
 	cmd.Stderr = cmd.Stdout
@@ -140,7 +140,7 @@ func (p shop) query(t *testing.T, port string, input io.Reader, args ...string) 
 }
 
 func (p shop) testMigration(t *testing.T) {
-	cmd := p.command(t, p.deployer, p.exe, "run", "db", p.psql, "-h", "db", "-U", "postgres", "-v", "ON_ERROR_STOP=1")
+	cmd := p.command(t, p.deployer, p.Exe, "run", "db", p.psql, "-h", "db", "-U", "postgres", "-v", "ON_ERROR_STOP=1")
 	cmd.Stdin = strings.NewReader("create table orders (item text);\ninsert into orders values ('honey');\n")
 	if out, err := cmd.CombinedOutput(); err != nil || string(out) != "CREATE TABLE\nINSERT 0 1\n" {
 		t.Errorf("%v: %s", err, out)
@@ -159,7 +159,7 @@ func (p shop) testForward(t *testing.T, port string) {
 	if got := p.query(t, port, strings.NewReader("select '"+large+"';")); got != large {
 		t.Errorf("the new task has returned %d bytes of %d", len(got), len(large))
 	}
-	audit, err := os.ReadFile(filepath.Join(p.n1.stateDir, "audit.log"))
+	audit, err := os.ReadFile(filepath.Join(p.n1.StateDir, "audit.log"))
 	must(t, err)
 	if !regexp.MustCompile(`"user":"ci".*/forward".*"status":101.*"target":"5432"`).Match(audit) {
 		t.Errorf("the audit log lacks the connections:\n%s", audit)
@@ -238,7 +238,7 @@ func (p shop) testOthers(t *testing.T) {
 		{viewer, "run web tiny env", "needs the role deployer"},
 		{viewer, "rollback", "needs the role deployer"},
 	} {
-		out, err := p.command(t, c.user, p.exe, strings.Fields(c.line)...).CombinedOutput()
+		out, err := p.command(t, c.user, p.Exe, strings.Fields(c.line)...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), c.want) {
 			t.Errorf("skep %s as %s: %v, want %q in:\n%s", c.line, c.user.Name, err, c.want, out)
 		}

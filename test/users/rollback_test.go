@@ -22,7 +22,7 @@ func (s *swarm) testRollback(t *testing.T, ci *usertest.User) {
 		return []string{"deploy", "--file", file, "wiki"}
 	}
 	for _, keys := range []string{"cap_add: [SYS_ADMIN]", "user: '1'"} {
-		out, err := exec.CommandContext(t.Context(), s.exe, append(deploy(keys), "--host", s.n1.admin.Host)...).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), s.Exe, append(deploy(keys), "--host", s.n1.admin.Host)...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}

@@ -30,7 +30,7 @@ func TestRun(t *testing.T) {
 	s := newSwarm(t)
 	s.docker(t, s.n1, "create", "--name", "base", image, "/bin/tiny")
 	s.docker(t, s.n1, "commit", "-c", `ENTRYPOINT ["/bin/tiny"]`, "-c", `CMD ["serve"]`, "base", runImage)
-	secret := filepath.Join(s.dir, "secret")
+	secret := filepath.Join(s.Dir, "secret")
 	must(t, os.WriteFile(secret, []byte("hush\n"), 0o600))
 	s.docker(t, s.n1, "secret", "create", inShop, "shop_key", secret)
 	s.docker(t, s.n1, "network", "create", "-d", "overlay", inShop, "shop_net")
@@ -66,7 +66,7 @@ type process struct {
 func (r runner) command(t *testing.T, args ...string) *process {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
 	t.Cleanup(cancel)
-	p := &process{Cmd: r.user.Command(ctx, r.exe, append([]string{"run", "--stack", "shop"}, args...)...)}
+	p := &process{Cmd: r.user.Command(ctx, r.Exe, append([]string{"run", "--stack", "shop"}, args...)...)}
 	p.Stdout, p.Stderr = &p.stdout, &p.stderr
 	return p
 }
@@ -108,8 +108,8 @@ func (r runner) begin(t *testing.T, args ...string) *process {
 func (r runner) awaitGone(t *testing.T) {
 	t.Helper()
 	eventually(t, func() error {
-		jobs, jobsErr := r.cli.Output(r.n1.admin.Host, r.dir, "service", "ls", "-q", "-f", "label=skep.one-off")
-		containers, err := r.cli.Output(r.n2.admin.Host, r.dir, "ps", "-aq", "-f", "name=-run-")
+		jobs, jobsErr := r.CLI.Output(r.n1.admin.Host, r.Dir, "service", "ls", "-q", "-f", "label=skep.one-off")
+		containers, err := r.CLI.Output(r.n2.admin.Host, r.Dir, "ps", "-aq", "-f", "name=-run-")
 		if jobs+containers != "" || jobsErr != nil || err != nil {
 			return fmt.Errorf("left: %q, %q; %v, %v", jobs, containers, jobsErr, err)
 		}
@@ -129,7 +129,7 @@ func (r runner) testLikeService(t *testing.T) {
 		t.Errorf("the replica reads %q", got)
 	}
 	r.awaitGone(t)
-	log, err := os.ReadFile(filepath.Join(r.n1.stateDir, "audit.log"))
+	log, err := os.ReadFile(filepath.Join(r.n1.StateDir, "audit.log"))
 	must(t, err)
 	for line := range strings.Lines(string(log)) {
 		if strings.Contains(line, "/services/shop_db/run") && strings.Contains(line, `"ok"`) && strings.Contains(line, "ci") {
@@ -280,15 +280,15 @@ func (r runner) testDrain(t *testing.T) {
 
 func (r runner) testRestarts(t *testing.T) {
 	p := r.begin(t, "db", "tick")
-	r.n2.daemon.Stop(t)
+	r.n2.Daemon.Stop(t)
 	p.expect(t, 125, "was lost")
-	r.n2.start(t)
+	must(t, r.n2.Start(t.Context()))
 	r.awaitGone(t)
 
 	p = r.begin(t, "db", "tick")
-	r.n1.daemon.Signal(t, syscall.SIGKILL)
-	<-r.n1.daemon.Done()
+	r.n1.Daemon.Signal(t, syscall.SIGKILL)
+	<-r.n1.Daemon.Done()
 	p.expect(t, 125, "on n2: the connection to the command was lost")
-	r.n1.start(t)
+	must(t, r.n1.Start(t.Context()))
 	r.awaitGone(t)
 }

@@ -154,7 +154,7 @@ func (s *swarm) testAccount(t *testing.T, _ *usertest.User) {
 	as := func(n *node, uid string, args ...string) error {
 		_, err := s.inMachine(n, "setpriv", append([]string{
 			"--reuid", uid, "--regid", uid, "--clear-groups", "env", "HOME=/nonexistent", "DOCKER_CONFIG=/nonexistent",
-			s.cli.Path, "-H", "unix://" + accountSocket,
+			s.CLI.Path, "-H", "unix://" + accountSocket,
 		}, args...)...)
 		return err
 	}
@@ -166,10 +166,10 @@ func (s *swarm) testAccount(t *testing.T, _ *usertest.User) {
 	mustFail(t, as(s.n1, "0", "service", "ls"), "uid 0 is no user")
 	run := []string{"run", "--rm", "--network", "none", "--user", "4321", "-v", accountSocket + ":/users.sock"}
 	libraries, _ := filepath.Glob("/lib*") // skep may be linked dynamically
-	for _, path := range append(libraries, s.exe) {
+	for _, path := range append(libraries, s.Exe) {
 		run = append(run, "-v", path+":"+path+":ro")
 	}
-	_, err := s.cli.Output(s.n1.Host(), s.dir, append(run, image, s.exe, "user", "ls", "-H", "unix:///users.sock")...)
+	_, err := s.CLI.Output(s.n1.Host(), s.Dir, append(run, image, s.Exe, "user", "ls", "-H", "unix:///users.sock")...)
 	mustFail(t, err, "runs in a container")
 	s.n1.user(t, "rm", "ana@corp")
 	s.n1.mustHaveLogged(t, audit.Entry{User: "uid 0", Method: "DELETE", Object: "user", Name: "ana@corp"})
@@ -186,7 +186,7 @@ func forced(certificate tls.Certificate) *tls.Config {
 
 func (n *node) certificate(t *testing.T) tls.Certificate {
 	t.Helper()
-	base := filepath.Join(n.stateDir, "certificates", "swarm-node")
+	base := filepath.Join(n.StateDir, "certificates", "swarm-node")
 	pair, err := tls.LoadX509KeyPair(base+".crt", base+".key")
 	must(t, err)
 	return pair
@@ -197,7 +197,7 @@ func (s *swarm) testNodePort(t *testing.T, _ *usertest.User) {
 		conn, err := grpc.NewClient("passthrough:///n1",
 			grpc.WithTransportCredentials(credentials.NewTLS(forced(certificate))),
 			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-				return s.lab.Dial(ctx, netip.AddrPortFrom(s.n1.Addr, 2377))
+				return s.Lab.Dial(ctx, netip.AddrPortFrom(s.n1.Addr, 2377))
 			}))
 		must(t, err)
 		defer conn.Close()
@@ -219,7 +219,7 @@ func (s *swarm) testNodePort(t *testing.T, _ *usertest.User) {
 // ping returns nil if a port gives any response to a request with a certificate.
 func (s *swarm) ping(t *testing.T, n *node, port uint16, certificate tls.Certificate) error {
 	t.Helper()
-	raw, err := s.lab.Dial(t.Context(), netip.AddrPortFrom(n.Addr, port))
+	raw, err := s.Lab.Dial(t.Context(), netip.AddrPortFrom(n.Addr, port))
 	must(t, err)
 	conn := tls.Client(raw, forced(certificate))
 	defer conn.Close()
@@ -233,17 +233,17 @@ func (s *swarm) ping(t *testing.T, n *node, port uint16, certificate tls.Certifi
 func (s *swarm) testNoMajority(t *testing.T, ci *usertest.User) {
 	longtest.Only(t)
 	events := s.follow(t, ci, "events", "--since", "1h")
-	must(t, s.lab.Cut(t.Context(), s.n2.Name))
+	must(t, s.Lab.Cut(t.Context(), s.n2.Name))
 	mustFail(t, s.n1.get(ci), "majority of the managers")
 	events.mustEnd(t)
-	must(t, s.lab.Reconnect(t.Context(), s.n2.Name))
+	must(t, s.Lab.Reconnect(t.Context(), s.n2.Name))
 	eventually(t, func() error { return s.n1.get(ci) })
 }
 
 func (s *swarm) testDemotion(t *testing.T, ci *usertest.User) {
 	events := s.follow(t, ci, "events", "--since", "1h")
 	eventually(t, func() error { // the managers may still be reconnecting
-		_, err := s.cli.Output(s.n2.admin.Host, s.dir, "node", "demote", "n1")
+		_, err := s.CLI.Output(s.n2.admin.Host, s.Dir, "node", "demote", "n1")
 		return err
 	})
 	events.mustEnd(t)
@@ -258,24 +258,24 @@ func (s *swarm) testDemotion(t *testing.T, ci *usertest.User) {
 }
 
 func (s *swarm) testRestore(t *testing.T, ci *usertest.User) {
-	n, key, backup := s.n2, filepath.Join(s.dir, "key"), filepath.Join(s.dir, "backup")
+	n, key, backup := s.n2, filepath.Join(s.Dir, "key"), filepath.Join(s.Dir, "backup")
 	skep := func(args ...string) {
 		t.Helper()
-		_, err := s.inMachine(n, s.exe, args...)
+		_, err := s.inMachine(n, s.Exe, args...)
 		must(t, err)
 	}
-	must(t, exec.CommandContext(t.Context(), s.exe, "backup", "--create-key", key).Run())
-	skep("backup", "--state-dir", n.stateDir, "--key-file", key, backup)
-	n.daemon.Stop(t)
-	must(t, os.RemoveAll(n.stateDir))
-	skep("restore", "--state-dir", n.stateDir, "--key-file", key, "--advertise-addr", n.Addr.String(), backup)
+	must(t, exec.CommandContext(t.Context(), s.Exe, "backup", "--create-key", key).Run())
+	skep("backup", "--state-dir", n.StateDir, "--key-file", key, backup)
+	n.Daemon.Stop(t)
+	must(t, os.RemoveAll(n.StateDir))
+	skep("restore", "--state-dir", n.StateDir, "--key-file", key, "--advertise-addr", n.Addr.String(), backup)
 
 	// The nodes' CA stands for that of --tlscacert.
-	files := filepath.Join(s.n1.stateDir, "certificates")
-	n.daemon.Args = append(n.daemon.Args, "-H", "tcp://0.0.0.0:2380", "--tlsverify",
+	files := filepath.Join(s.n1.StateDir, "certificates")
+	n.Daemon.Args = append(n.Daemon.Args, "-H", "tcp://0.0.0.0:2380", "--tlsverify",
 		"--tlscacert", files+"/swarm-root-ca.crt",
 		"--tlscert", files+"/swarm-node.crt", "--tlskey", files+"/swarm-node.key")
-	n.start(t)
+	must(t, n.Start(t.Context()))
 	eventually(t, func() error { return n.get(ci) })
 	must(t, labtest.Get(n.admin.Host, "/services/shop_web", nil))
 	must(t, labtest.Get(n.admin.Host, "/skep/stacks/wiki/deploys/1", nil)) // of testRollback
@@ -290,7 +290,7 @@ func (s *swarm) testRestore(t *testing.T, ci *usertest.User) {
 func (n *node) mustHaveLogged(t *testing.T, want audit.Entry) {
 	t.Helper()
 	eventually(t, func() error {
-		log, err := os.ReadFile(filepath.Join(n.stateDir, "audit.log"))
+		log, err := os.ReadFile(filepath.Join(n.StateDir, "audit.log"))
 		for line := range strings.Lines(string(log)) {
 			var e audit.Entry
 			if json.Unmarshal([]byte(line), &e) != nil || want.Name != "" && e.Name != want.Name {

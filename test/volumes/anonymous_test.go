@@ -11,26 +11,26 @@ func TestAnonymous_keepTheirDataWithTheComposeLabel(t *testing.T) {
 	t.Parallel()
 	s := newSwarm(t, "worker")
 	for _, n := range s.nodes() {
-		base := s.dockerAt(t, n.Host(), "create", image, "tiny", "sleep")
-		s.dockerAt(t, n.Host(), "commit", "-c", "VOLUME /data/", base, "declares:1")
+		base := s.DockerAt(t, n.Host(), "create", image, "tiny", "sleep")
+		s.DockerAt(t, n.Host(), "commit", "-c", "VOLUME /data/", base, "declares:1")
 	}
-	s.docker(t, "service", "create", "--detach", "--no-resolve-image", "--restart-delay", "200ms", "--name", "db",
+	s.Docker(t, "service", "create", "--detach", "--no-resolve-image", "--restart-delay", "200ms", "--name", "db",
 		"--label", "skep.compose=true", "--mount", "dst=/own", "--update-order", "start-first",
 		"--constraint", "node.role==worker", "declares:1", "tiny", "sleep")
 	task := s.running(t, "db.1")
-	s.docker(t, "exec", task.Name, "tiny", "write", "/data/note", note)
-	s.docker(t, "exec", task.Name, "tiny", "write", "/own/note", note)
+	s.Docker(t, "exec", task.Name, "tiny", "write", "/data/note", note)
+	s.Docker(t, "exec", task.Name, "tiny", "write", "/own/note", note)
 	s.wantListed(t, "db:/data")
 	check := func(after string) {
 		t.Helper()
 		s.waitForReplacement(t, "db.1", task)
 		task = s.running(t, "db.1")
-		got := s.dockerAt(t, s.node(task.Node).Host(), "exec", task.Name, "tiny", "cat", "/data/note", "/own/note")
+		got := s.DockerAt(t, s.node(task.Node).Host(), "exec", task.Name, "tiny", "cat", "/data/note", "/own/note")
 		if strings.Count(got, note) != 2 || s.reasons("db") != "" {
 			t.Fatalf("after %s, the task has %q and says %q", after, got, s.reasons("db"))
 		}
 	}
-	s.docker(t, "kill", task.Name)
+	s.Docker(t, "kill", task.Name)
 	check("a crash")
 
 	for _, change := range []string{"--image=" + image, "--mount-add=src=named,dst=/data"} {
@@ -38,13 +38,13 @@ func TestAnonymous_keepTheirDataWithTheComposeLabel(t *testing.T) {
 		s.waitForReplacement(t, "db.1", task)
 		s.waitForReason(t, "db", "the earlier files of /data are in the volume db.1-")
 		task = s.running(t, "db.1")
-		s.docker(t, "service", "rollback", "--detach", "db")
+		s.Docker(t, "service", "rollback", "--detach", "db")
 		check("the rollback of " + change)
 	}
 
 	s.update(t, "db", "--replicas", "0")
 	s.waitUntilStopped(t, "db.")
-	s.docker(t, "system", "prune", "--force", "--volumes")
+	s.Docker(t, "system", "prune", "--force", "--volumes")
 	s.update(t, "db", "--replicas", "1")
 	check("a prune")
 

@@ -23,16 +23,16 @@ func TestBtrfs_takesOverTheDataOfAMachine(t *testing.T) {
 	t.Parallel()
 	s := newSwarm(t, "worker")
 	volumes := s.n2.dataRoot + "/volumes"
-	project := s.dir + "/srv/shop"
-	etc := s.dir + "/etc"
-	file := s.dir + "/shop.img"
-	disk := emptyDisk(t, s.dir)
+	project := s.Dir + "/srv/shop"
+	etc := s.Dir + "/etc"
+	file := s.Dir + "/shop.img"
+	disk := emptyDisk(t, s.Dir)
 	s.enableLiveRestore(t, s.n2)
 	must(t, os.MkdirAll(project+"/data", 0o755))
 	s.createOn(t, s.n2, "db", "data", "--constraint", "node.hostname!=n1")
 	s.createOn(t, s.n3, "guest", "guest", "--constraint", "node.hostname!=n1")
 	s.create(t, "web", project+"/data,type=bind", "--label", "skep.volume-policy=wait", "--constraint", "node.hostname==n2")
-	s.docker(t, "exec", s.running(t, "web.1").Name, "tiny", "write", "/data/note", note)
+	s.Docker(t, "exec", s.running(t, "web.1").Name, "tiny", "write", "/data/note", note)
 	s.waitForCopies(t, project+"/data", "n2 current")
 	shell(t, s.n2.volumeDir("data"), nil, "ln note link; chown 70:71 . note; chmod 2750 .")
 	must(t, unix.Setxattr(s.n2.volumeDir("data")+"/note", "trusted.color", []byte("blue"), 0))
@@ -48,13 +48,13 @@ func TestBtrfs_takesOverTheDataOfAMachine(t *testing.T) {
 	s.moveToBtrfs(t, s.n2, filepath.Dir(project), file, etc)
 	s.waitForReason(t, "web", "skep volume use")
 	s.waitForEngine(t, s.n2)
-	s.shell(t, s.dir, "echo y | "+strings.ReplaceAll(btrfsCommands(t, "skep volume use"), "/srv/shop", project))
+	s.shell(t, s.Dir, "echo y | "+strings.ReplaceAll(btrfsCommands(t, "skep volume use"), "/srv/shop", project))
 	s.wantNote(t, "web.1", note)
 
 	db = s.running(t, "db.1")
 	web := s.running(t, "web.1")
 	s.powerOff(t, s.n2)
-	must(t, s.lab.Boot(t.Context(), s.n2.Name))
+	must(t, s.Lab.Boot(t.Context(), s.n2.Name))
 	s.run(t, s.n2, "mount", "--all", "--fstab", etc+"/fstab")
 	s.boot(t, s.n2)
 	s.waitForReplacement(t, "db.1", db)
@@ -84,7 +84,7 @@ func TestBtrfs_takesOverTheDataOfAMachine(t *testing.T) {
 	s.wantNote(t, "guest.1", note)
 
 	s.run(t, s.n2, "sh", "-c", `while fallocate -l 8M "$(mktemp -p "$0")"; do :; done`, volumes)
-	eventually(t, func() error { return contains(s.shell(t, s.dir, "skep doctor 2>&1 || :"), "The disk with "+volumes) })
+	eventually(t, func() error { return contains(s.shell(t, s.Dir, "skep doctor 2>&1 || :"), "The disk with "+volumes) })
 }
 
 // enableLiveRestore lets containers outlive the engine, as the manual advises. Each machine has its own /etc/docker.
@@ -93,7 +93,7 @@ func (s *swarm) enableLiveRestore(t *testing.T, n *node) {
 	s.run(t, n, "sh", "-c", `echo '{"live-restore": true}' >/etc/docker/daemon.json`)
 	s.powerOff(t, n)
 	s.boot(t, n)
-	must(t, contains(s.dockerAt(t, n.Host(), "info", "--format", "{{.LiveRestoreEnabled}}"), "true"))
+	must(t, contains(s.DockerAt(t, n.Host(), "info", "--format", "{{.LiveRestoreEnabled}}"), "true"))
 	s.waitForEngine(t, n)
 }
 
@@ -135,7 +135,7 @@ mkdir -p "$etc"; touch "$etc/fstab"
 		t.Fatalf("the procedure would touch %s of the host", path)
 	}
 	var messages strings.Builder
-	cmd := s.lab.Command(t.Context(), n.Name, "bash", "-c", prelude+script, "script", dir, disk, etc, s.exe, n.api)
+	cmd := s.Lab.Command(t.Context(), n.Name, "bash", "-c", prelude+script, "script", dir, disk, etc, s.Exe, n.DaemonHost)
 	cmd.Stderr = &messages
 	answers, err := cmd.StdinPipe()
 	must(t, err)
@@ -149,8 +149,8 @@ mkdir -p "$etc"; touch "$etc/fstab"
 		case !isRequest:
 			continue
 		case request == "stop "+units:
-			must(t, s.lab.Stop(t.Context(), n.Name))
-			n.daemon.Stop(t)
+			must(t, s.Lab.Stop(t.Context(), n.Name))
+			n.Daemon.Stop(t)
 		case request == "start "+units:
 			s.boot(t, n)
 		case request != "daemon-reload":

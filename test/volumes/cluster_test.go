@@ -13,11 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skep/skep/internal/lab"
 	"github.com/skep/skep/internal/lab/labtest"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
-	"github.com/skep/skep/test/programs"
+	"github.com/skep/skep/test/harness"
 )
 
 const (
@@ -27,32 +26,16 @@ const (
 	waitTimeout = 2 * time.Minute
 )
 
-// TestMain configures skep to start services from images that are in no registry.
-func TestMain(m *testing.M) {
-	if err := os.Setenv("DOCKER_SERVICE_PREFER_OFFLINE_IMAGE", "1"); err != nil {
-		panic(err)
-	}
-	os.Exit(m.Run())
-}
-
 // swarm is three machines with an engine and a skep daemon each.
 type swarm struct {
-	lab        *lab.Lab
-	exe        string
-	dir        string // its path is short enough for unix sockets
-	cli        labtest.CLI
+	*harness.Swarm
 	n1, n2, n3 *node
-	// manager receives the commands. It is n1, unless a test changes it.
-	manager *node
-	history *history
+	history    *history
 }
 
 // node is a machine of the swarm. Its method Host returns the address of the engine.
 type node struct {
-	lab.Machine
-	daemon   *labtest.Process
-	api      string // the daemon's address, in the form of DOCKER_HOST
-	stateDir string
+	*harness.Node
 	dataRoot string // of the engine
 }
 
@@ -66,25 +49,17 @@ func newSwarm(t *testing.T, role string, flags ...string) *swarm {
 // newSwarmOfEngines is like newSwarm, with other flags for the engines.
 func newSwarmOfEngines(t *testing.T, engineFlags []string, role string, flags ...string) *swarm {
 	t.Helper()
-	labtest.Skip(t)
-	clis := labtest.CLIs()
-	if len(clis) == 0 {
-		t.Fatal("there is no docker command line in PATH")
+	cfg := harness.TinyLab(t, image)
+	cfg.DockerdFlags = engineFlags
+	s := &swarm{history: newHistory(t)}
+	s.Swarm = harness.Machines(t, cfg, 3)
+	s.AddFlags(flags...)
+	s.n1, s.n2, s.n3 = s.newNode(t, s.Nodes[0]), s.newNode(t, s.Nodes[1]), s.newNode(t, s.Nodes[2])
+	managers := 1
+	if role == "manager" {
+		managers = 3
 	}
-	s := &swarm{exe: labtest.Binary(t), cli: clis[0], history: newHistory(t)}
-	s.lab = labtest.Up(t, lab.Config{
-		Exe: programs.LabHelper(t), Images: []string{programs.TinyImage(t, image)}, DockerdFlags: engineFlags,
-	}, 3)
-	s.dir = filepath.Join(s.lab.Dir(), "skep")
-	if err := os.Mkdir(s.dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	m := s.lab.Machines()
-	s.n1, s.n2, s.n3 = s.newNode(t, m[0], flags), s.newNode(t, m[1], flags), s.newNode(t, m[2], flags)
-	s.manager = s.n1
-	s.docker(t, "swarm", "init", "--advertise-addr", s.n1.Addr.String())
-	s.join(t, s.n2, role)
-	s.join(t, s.n3, role)
+	must(t, s.Form(t.Context(), managers))
 	return s
 }
 
@@ -94,68 +69,45 @@ func (s *swarm) node(name string) *node {
 	return s.nodes()[slices.IndexFunc(s.nodes(), func(n *node) bool { return n.Name == name })]
 }
 
-func (s *swarm) newNode(t *testing.T, m lab.Machine, flags []string) *node {
+func (s *swarm) newNode(t *testing.T, of *harness.Node) *node {
 	t.Helper()
-	base := filepath.Join(s.dir, m.Name)
-	n := &node{Machine: m, api: "unix://" + base + ".sock", stateDir: base}
-	n.daemon = &labtest.Process{
-		Lab: s.lab, In: m.Name, Exe: s.exe, Log: base + ".log", Wrapper: programs.DaemonUnit(t),
-		Args: append([]string{"daemon", "--state-dir", n.stateDir, "-H", n.api}, flags...),
-	}
-	t.Cleanup(func() {
-		n.daemon.Stop(t)
-		if t.Failed() {
-			t.Logf("last log lines of %s:\n%s", n.Name, n.daemon.Tail(5000))
-		}
-	})
-	s.startDaemon(t, n)
 	var info struct{ DockerRootDir string }
-	if err := labtest.Get(n.Host(), "/info", &info); err != nil {
-		t.Fatal(err)
-	}
-	n.dataRoot = info.DockerRootDir
+	must(t, labtest.Get(of.Host(), "/info", &info))
+	n := &node{Node: of, dataRoot: info.DockerRootDir}
+	s.startDaemon(t, n)
 	return n
 }
 
 func (s *swarm) startDaemon(t *testing.T, n *node) {
 	t.Helper()
 	s.history.follow(t, n)
-	n.daemon.Start(t)
-	eventually(t, func() error { return labtest.Get(n.api, "/_ping", nil) })
-}
-
-func (s *swarm) join(t *testing.T, n *node, role string) {
-	t.Helper()
-	token := s.docker(t, "swarm", "join-token", "-q", role)
-	manager := s.n1.Addr.String() + ":2377"
-	s.dockerAt(t, n.api, "swarm", "join", "--advertise-addr", n.Addr.String(), "--token", token, manager)
-	s.waitForNode(t, n, "ready")
+	must(t, n.Start(t.Context()))
 }
 
 // powerOff cuts the power of a node. The package's comment says what that loses.
 func (s *swarm) powerOff(t *testing.T, n *node) {
 	t.Helper()
-	must(t, s.lab.Crash(t.Context(), n.Name))
+	must(t, s.Lab.Crash(t.Context(), n.Name))
 	s.history.endAll(n)
-	<-n.daemon.Done()
+	<-n.Daemon.Done()
 }
 
 func (s *swarm) boot(t *testing.T, n *node) {
 	t.Helper()
-	must(t, s.lab.Start(t.Context(), n.Name))
+	must(t, s.Lab.Start(t.Context(), n.Name))
 	s.startDaemon(t, n)
 }
 
 // cut disconnects a node, and waits until it is down.
 func (s *swarm) cut(t *testing.T, n *node) {
 	t.Helper()
-	must(t, s.lab.Cut(t.Context(), n.Name))
+	must(t, s.Lab.Cut(t.Context(), n.Name))
 	s.waitForNode(t, n, "down")
 }
 
 func (s *swarm) reconnect(t *testing.T, n *node) {
 	t.Helper()
-	must(t, s.lab.Reconnect(t.Context(), n.Name))
+	must(t, s.Lab.Reconnect(t.Context(), n.Name))
 	s.waitForNode(t, n, "ready")
 	s.waitForEngine(t, n)
 }
@@ -165,7 +117,7 @@ func (s *swarm) waitForEngine(t *testing.T, n *node) {
 	t.Helper()
 	eventually(t, func() error {
 		var info struct{ Warnings []string }
-		err := labtest.Get(s.manager.api, "/info", &info)
+		err := labtest.Get(s.Manager.DaemonHost, "/info", &info)
 		for _, warning := range info.Warnings {
 			_, silent, _ := strings.Cut(warning, "The engines of these nodes do not answer:")
 			if strings.Contains(silent, n.Name) {
@@ -180,25 +132,12 @@ func (s *swarm) waitForNode(t *testing.T, n *node, state string) {
 	t.Helper()
 	eventually(t, func() error {
 		var found struct{ Status struct{ State string } }
-		err := labtest.Get(s.manager.api, "/nodes/"+n.Name, &found)
+		err := labtest.Get(s.Manager.DaemonHost, "/nodes/"+n.Name, &found)
 		if err == nil && found.Status.State != state {
 			err = fmt.Errorf("%s is %s, want %s", n.Name, found.Status.State, state)
 		}
 		return err
 	})
-}
-
-// docker runs a docker command on the manager and returns its output. The test fails if the command does.
-func (s *swarm) docker(t *testing.T, args ...string) string {
-	t.Helper()
-	return s.dockerAt(t, s.manager.api, args...)
-}
-
-func (s *swarm) dockerAt(t *testing.T, host string, args ...string) string {
-	t.Helper()
-	out, err := s.cli.Output(host, s.dir, args...)
-	must(t, err)
-	return out
 }
 
 // skepVolume runs a subcommand of skep volume on the manager. The test fails if the command does.
@@ -225,8 +164,8 @@ func (s *swarm) retrySkepVolume(t *testing.T, args ...string) {
 func (s *swarm) trySkepVolume(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	args = slices.Concat([]string{"volume"}, args, []string{"--host", s.manager.api})
-	out, err := exec.CommandContext(ctx, s.exe, args...).CombinedOutput()
+	args = slices.Concat([]string{"volume"}, args, []string{"--host", s.Manager.DaemonHost})
+	out, err := exec.CommandContext(ctx, s.Exe, args...).CombinedOutput()
 	return string(out), err
 }
 
@@ -241,7 +180,7 @@ func (s *swarm) wantListed(t *testing.T, phrase string) {
 // run runs a program on a machine and returns its output. The test fails if the program does.
 func (s *swarm) run(t *testing.T, n *node, program string, args ...string) string {
 	t.Helper()
-	out, err := s.lab.Command(t.Context(), n.Name, program, args...).CombinedOutput()
+	out, err := s.Lab.Command(t.Context(), n.Name, program, args...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s %s: %v\n%s", program, strings.Join(args, " "), err, out)
 	}
@@ -250,7 +189,7 @@ func (s *swarm) run(t *testing.T, n *node, program string, args ...string) strin
 
 func (s *swarm) setAvailability(t *testing.T, n *node, availability string) {
 	t.Helper()
-	s.docker(t, "node", "update", "--availability", availability, n.Name)
+	s.Docker(t, "node", "update", "--availability", availability, n.Name)
 }
 
 // createArgs returns the arguments that create a service with a volume in /data. rest has more flags, the
@@ -265,12 +204,12 @@ func createArgs(service, volume string, rest ...string) []string {
 // create creates a service that has a volume in /data, and does nothing.
 func (s *swarm) create(t *testing.T, service, volume string, flags ...string) {
 	t.Helper()
-	s.docker(t, createArgs(service, volume, append(flags, image, "tiny", "sleep")...)...)
+	s.Docker(t, createArgs(service, volume, append(flags, image, "tiny", "sleep")...)...)
 }
 
 func (s *swarm) update(t *testing.T, service string, flags ...string) {
 	t.Helper()
-	s.docker(t, append([]string{"service", "update", "--detach", "--no-resolve-image", service}, flags...)...)
+	s.Docker(t, append([]string{"service", "update", "--detach", "--no-resolve-image", service}, flags...)...)
 }
 
 // createOn creates a service with a note in its volume on a node. Afterwards no constraint keeps it there.
@@ -278,7 +217,7 @@ func (s *swarm) createOn(t *testing.T, n *node, service, volume string, flags ..
 	t.Helper()
 	s.create(t, service, volume, append(flags, "--constraint", "node.hostname=="+n.Name)...)
 	s.wantOn(t, service+".1", n)
-	s.docker(t, "exec", service+".1", "tiny", "write", "/data/note", note)
+	s.Docker(t, "exec", service+".1", "tiny", "write", "/data/note", note)
 	s.update(t, service, "--constraint-rm", "node.hostname=="+n.Name)
 }
 
@@ -288,7 +227,7 @@ const note = "precious"
 // fill writes a note into a volume with a node's own engine, so that skep has no part in it.
 func (s *swarm) fill(t *testing.T, n *node, volume, text string) {
 	t.Helper()
-	s.dockerAt(t, n.Host(), "volume", "create", volume)
+	s.DockerAt(t, n.Host(), "volume", "create", volume)
 	must(t, os.WriteFile(filepath.Join(n.volumeDir(volume), "note"), []byte(text+"\n"), 0o644))
 }
 
@@ -310,7 +249,7 @@ func (s *swarm) running(t *testing.T, replica string) labtest.Task {
 
 func (s *swarm) runningTask(replica string) (labtest.Task, error) {
 	service, _, _ := strings.Cut(replica, ".")
-	tasks, err := labtest.Tasks(s.manager.api, service)
+	tasks, err := labtest.Tasks(s.Manager.DaemonHost, service)
 	if err != nil {
 		return labtest.Task{}, err
 	}
@@ -327,7 +266,7 @@ func (s *swarm) reasons(service string) string {
 	var tasks []struct{ Status struct{ Err string } }
 	path := "/tasks?" + labtest.Filters("service="+service, "desired-state=running", "desired-state=ready",
 		"desired-state=complete")
-	if err := labtest.Get(s.manager.api, path, &tasks); err != nil {
+	if err := labtest.Get(s.Manager.DaemonHost, path, &tasks); err != nil {
 		return err.Error()
 	}
 	var all []string
@@ -365,7 +304,7 @@ func (s *swarm) wantNote(t *testing.T, replica, text string) {
 	if text == "" {
 		command = []string{"list", "/data"}
 	}
-	if got := s.docker(t, append([]string{"exec", task.Name, "tiny"}, command...)...); got != text {
+	if got := s.Docker(t, append([]string{"exec", task.Name, "tiny"}, command...)...); got != text {
 		t.Fatalf("%s on %s has %q in its volume, want %q", replica, task.Node, got, text)
 	}
 }
@@ -374,7 +313,7 @@ func (s *swarm) wantNote(t *testing.T, replica, text string) {
 func (s *swarm) waitForReason(t *testing.T, service string, phrases ...string) {
 	t.Helper()
 	eventually(t, func() error { return contains(s.reasons(service), phrases...) })
-	must(t, contains(s.docker(t, "service", "ps", "--no-trunc", service), phrases...))
+	must(t, contains(s.Docker(t, "service", "ps", "--no-trunc", service), phrases...))
 	t.Log(s.reasons(service))
 }
 
@@ -394,7 +333,7 @@ func (s *swarm) waitUntilStopped(t *testing.T, prefix string) {
 // volume returns what skep volume ls reports of a volume.
 func (s *swarm) volume(name string) (volumestatus.Volume, error) {
 	var all []volumestatus.Volume
-	if err := labtest.Get(s.manager.api, volumestatus.Path+"?size=false", &all); err != nil {
+	if err := labtest.Get(s.Manager.DaemonHost, volumestatus.Path+"?size=false", &all); err != nil {
 		return volumestatus.Volume{}, err
 	}
 	i := slices.IndexFunc(all, func(v volumestatus.Volume) bool { return v.Name == name })

@@ -76,8 +76,8 @@ func TestCopies_areConsistent(t *testing.T) {
 	maps.Copy(files, programs.MariaDBFiles(t))
 	files["start"] = []byte(strings.ReplaceAll(writersScript, "BIN", programs.PostgresDir(t)))
 	s := newSwarm(t, "worker")
-	s.docker(t, "swarm", "update", "--dispatcher-heartbeat", "30s")
-	must(t, s.lab.Load(t.Context(), labtest.ImageTar(t, postgresImage, files)))
+	s.Docker(t, "swarm", "update", "--dispatcher-heartbeat", "30s")
+	must(t, s.Lab.Load(t.Context(), labtest.ImageTar(t, postgresImage, files)))
 	xfs, ext4, btrfs := s.n1, s.n2, s.n3
 	for kind, n := range map[string]*node{"xfs": xfs, "ext4": ext4, "btrfs": btrfs} {
 		for _, dir := range []string{n.dataRoot + "/volumes", n.standbys()} {
@@ -103,14 +103,14 @@ func TestCopies_areConsistent(t *testing.T) {
 func (s *swarm) startWriters(t *testing.T, c copiesCase) {
 	t.Helper()
 	for _, volume := range []string{c.name, c.name + "-wal"} {
-		s.dockerAt(t, c.home.Host(), "volume", "create", volume)
+		s.DockerAt(t, c.home.Host(), "volume", "create", volume)
 		if c.noCopyOnWrite {
 			s.run(t, c.home, "chattr", "+C", c.home.volumeDir(volume))
 		}
 	}
 	s.run(t, c.home, "touch", filepath.Join(c.home.volumeDir(c.name), c.name))
 	third := slices.DeleteFunc(s.nodes(), func(n *node) bool { return n == c.home || n == c.standby })[0]
-	s.docker(t, createArgs(c.name, c.name, "--mount", "src="+c.name+"-wal,dst=/wal", "--env", "TZ=GMT", "--stop-signal", "SIGKILL",
+	s.Docker(t, createArgs(c.name, c.name, "--mount", "src="+c.name+"-wal,dst=/wal", "--env", "TZ=GMT", "--stop-signal", "SIGKILL",
 		"--constraint", "node.hostname=="+c.home.Name, "--constraint", "node.hostname!="+third.Name, postgresImage, "/start")...)
 }
 
@@ -124,12 +124,12 @@ func (s *swarm) testCopies(t *testing.T, c copiesCase, suspension *sync.Mutex) {
 	s.startWriters(t, c)
 	task := s.running(t, name+".1")
 	s.update(t, name, "--constraint-rm", "node.hostname=="+home.Name, "--label-add", "skep.standby=1s")
-	root := "/proc/" + s.dockerAt(t, home.Host(), "inspect", "--format", "{{.State.Pid}}", task.Name) + "/root/"
+	root := "/proc/" + s.DockerAt(t, home.Host(), "inspect", "--format", "{{.State.Pid}}", task.Name) + "/root/"
 	s.waitForIOModes(t, c, root)
 	var acknowledged rowCounts
 	for range copies {
 		eventually(t, func() error {
-			out, _ := s.lab.Command(t.Context(), home.Name, "tail", "-qn1", root+"postgres", root+"sqlite", root+"mariadb").CombinedOutput()
+			out, _ := s.Lab.Command(t.Context(), home.Name, "tail", "-qn1", root+"postgres", root+"sqlite", root+"mariadb").CombinedOutput()
 			var now rowCounts
 			_, _ = fmt.Sscan(string(out), &now[0], &now[1], &now[2]) // a missing number stays zero
 			for i := range now {
@@ -165,7 +165,7 @@ func (s *swarm) testCopies(t *testing.T, c copiesCase, suspension *sync.Mutex) {
 		t.Errorf("%s has replaced %s", now.Name, task.Name)
 	}
 	t.Logf("PostgreSQL, SQLite and MariaDB have acknowledged %v rows\n%s", acknowledged, s.skepVolume(t, "ls"))
-	s.docker(t, "service", "rm", name)
+	s.Docker(t, "service", "rm", name)
 }
 
 // waitForIOModes waits until the container at root uses mmap and direct I/O. The databases would silently do without.
@@ -228,8 +228,8 @@ func checkDatabases(t *testing.T, kind string, acknowledged rowCounts, fetch fun
 // shell runs a script in which skep and docker talk to the manager, and returns its standard output.
 func (s *swarm) shell(t *testing.T, dir, script string, args ...string) string {
 	t.Helper()
-	env := []string{"DOCKER_HOST=" + s.manager.api}
-	return shell(t, dir, env, "skep() { "+strconv.Quote(s.exe)+` "$@"; }`+"\n"+script, args...)
+	env := []string{"DOCKER_HOST=" + s.Manager.DaemonHost}
+	return shell(t, dir, env, "skep() { "+strconv.Quote(s.Exe)+` "$@"; }`+"\n"+script, args...)
 }
 
 func shell(t *testing.T, dir string, env []string, script string, args ...string) string {

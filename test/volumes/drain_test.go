@@ -11,8 +11,8 @@ import (
 // drain runs skep drain through a node, and checks its exit status and its output.
 func (s *swarm) drain(t *testing.T, via *node, args []string, code int, phrases ...string) {
 	t.Helper()
-	args = slices.Concat([]string{"drain", "--host", via.api, "--timeout", waitTimeout.String()}, args)
-	cmd := exec.CommandContext(t.Context(), s.exe, args...)
+	args = slices.Concat([]string{"drain", "--host", via.DaemonHost, "--timeout", waitTimeout.String()}, args)
+	cmd := exec.CommandContext(t.Context(), s.Exe, args...)
 	out, err := cmd.CombinedOutput()
 	t.Logf("skep %v:\n%s", args, out)
 	if cmd.ProcessState.ExitCode() != code {
@@ -23,7 +23,7 @@ func (s *swarm) drain(t *testing.T, via *node, args []string, code int, phrases 
 
 func (s *swarm) wantStopped(t *testing.T, n *node, service string) {
 	t.Helper()
-	if left := s.dockerAt(t, n.Host(), "ps", "--quiet", "--filter", "name="+service); left != "" {
+	if left := s.DockerAt(t, n.Host(), "ps", "--quiet", "--filter", "name="+service); left != "" {
 		t.Fatalf("%s still runs on %s", service, n.Name)
 	}
 }
@@ -35,9 +35,9 @@ func (s *swarm) testDrainCommand(t *testing.T) {
 	s.drain(t, s.n1, []string{"--dry-run", "n2"}, 0, "kept.1", "n2 can be drained")
 	s.drain(t, s.n1, []string{"--keep-data", "n2"}, 0, "the data of kept stays on n2", "n2 may be switched off")
 	s.wantStopped(t, s.n2, "kept")
-	s.docker(t, "node", "update", "--availability", "active", "n2")
+	s.Docker(t, "node", "update", "--availability", "active", "n2")
 	s.wantOn(t, "kept.1", s.n2)
-	if labels := s.docker(t, "node", "inspect", "--format", "{{len .Spec.Labels}}", "n2"); labels != "0" {
+	if labels := s.Docker(t, "node", "inspect", "--format", "{{len .Spec.Labels}}", "n2"); labels != "0" {
 		t.Error("the next drain would keep the data too")
 	}
 
@@ -53,6 +53,6 @@ func (s *swarm) testDrainCommand(t *testing.T) {
 	s.drain(t, s.n1, []string{"n2"}, 0, "n2 may be switched off")
 	s.wantStopped(t, s.n2, "kept")
 	s.wantNote(t, "kept.1", note)
-	s.docker(t, "node", "update", "--availability", "active", "n2")
-	s.docker(t, "service", "rm", "kept")
+	s.Docker(t, "node", "update", "--availability", "active", "n2")
+	s.Docker(t, "service", "rm", "kept")
 }

@@ -23,7 +23,7 @@ import (
 func (n *node) send(t *testing.T, method, path string, body io.Reader) string {
 	t.Helper()
 	dial := func(context.Context, string, string) (net.Conn, error) {
-		return net.Dial("unix", strings.TrimPrefix(n.api, "unix://"))
+		return net.Dial("unix", strings.TrimPrefix(n.DaemonHost, "unix://"))
 	}
 	r, err := http.NewRequestWithContext(t.Context(), method, "http://skep"+path, body)
 	must(t, err)
@@ -56,11 +56,11 @@ func project(t *testing.T, text string) io.Reader {
 func TestFiles_reachTheHomeThroughAnyManager(t *testing.T) {
 	t.Parallel()
 	s := newSwarm(t, "manager")
-	s.manager = s.n2
+	s.Manager = s.n2.Node
 	put := func(t *testing.T, volume string, to *node, archive io.Reader, want ...string) {
 		t.Helper()
 		var found struct{ ID string }
-		must(t, labtest.Get(s.n2.api, "/nodes/"+to.Name, &found))
+		must(t, labtest.Get(s.n2.DaemonHost, "/nodes/"+to.Name, &found))
 		path := volumestatus.Path + "/" + volume + "/files?stack=shop&node=" + found.ID
 		must(t, contains(s.n2.send(t, http.MethodPut, path, archive), want...))
 	}
@@ -80,7 +80,7 @@ func TestFiles_reachTheHomeThroughAnyManager(t *testing.T) {
 		put(t, "src", s.n3, project(t, "one"), `"n3"`, `"Filled":true`)
 		s.waitForCopies(t, "src", "n3 current")
 		must(t, contains(find(t, "src"), `"n1"},"Exists":false`, `"n3"},"Exists":true`))
-		must(t, contains(s.dockerAt(t, s.n3.Host(), "volume", "inspect", "src"), `namespace": "shop"`))
+		must(t, contains(s.DockerAt(t, s.n3.Host(), "volume", "inspect", "src"), `namespace": "shop"`))
 		s.create(t, "web", "src")
 		s.wantNote(t, "web.1", "one")
 	})
@@ -89,7 +89,7 @@ func TestFiles_reachTheHomeThroughAnyManager(t *testing.T) {
 		s.wantOn(t, "web.1", s.n2)
 		put(t, "src", s.n1, project(t, "two"), `"n2"`, `"Filled":false}`)
 		s.wantNote(t, "web.1", "two")
-		s.docker(t, "exec", "web.1", "tiny", "write", "/data/note", note)
+		s.Docker(t, "exec", "web.1", "tiny", "write", "/data/note", note)
 		put(t, "src", s.n1, project(t, "three"), `"Kept":["note"]`)
 		s.wantNote(t, "web.1", note)
 	})
@@ -103,7 +103,7 @@ func TestFiles_reachTheHomeThroughAnyManager(t *testing.T) {
 		s.fill(t, s.n1, "twice", note)
 		s.fill(t, s.n2, "twice", note)
 		put(t, "twice", s.n3, project(t, "one"), "409", "skep volume use twice")
-		s.dockerAt(t, s.n2.Host(), "volume", "create", "-o", "type=tmpfs", "-o", "device=tmpfs", "memory")
+		s.DockerAt(t, s.n2.Host(), "volume", "create", "-o", "type=tmpfs", "-o", "device=tmpfs", "memory")
 		put(t, "memory", s.n2, project(t, "one"), "409", "on node n2", "that the engine mounts")
 	})
 	step(t, "a directory is created, but not in place of its home", func(t *testing.T) {
@@ -132,18 +132,18 @@ func TestFiles_reachTheHomeThroughAnyManager(t *testing.T) {
 			"Mounts":[{"Type":"volume","Source":"src","Target":"/data/note","VolumeOptions":{"Subpath":"note"}}]}}}`
 		body := strings.NewReader(fmt.Sprintf(spec, image))
 		must(t, contains(s.n2.send(t, http.MethodPost, "/services/create", body), "201"))
-		if s.dockerAt(t, s.n2.Host(), "version", "-f", "{{.Server.APIVersion}}") >= "1.45" {
+		if s.DockerAt(t, s.n2.Host(), "version", "-f", "{{.Server.APIVersion}}") >= "1.45" {
 			s.wantNote(t, "part.1", note)
 			return
 		}
-		eventually(t, func() error { return contains(s.docker(t, "service", "ps", "--no-trunc", "part"), "Engine 26") })
+		eventually(t, func() error { return contains(s.Docker(t, "service", "ps", "--no-trunc", "part"), "Engine 26") })
 	})
 	step(t, "a home that is down or only lets managers read is refused", func(t *testing.T) {
-		s.n3.daemon.Stop(t)
+		s.n3.Daemon.Stop(t)
 		s.waitForNode(t, s.n3, "down")
 		must(t, contains(find(t, "/"), "node n3 is down", `"n1"},"Exists":true`))
 		put(t, "found", s.n2, project(t, "two"), "409", "node n3 is down")
-		s.n3.daemon.Args = append(s.n3.daemon.Args, "--engine-api", "read")
+		s.n3.Daemon.Args = append(s.n3.Daemon.Args, "--engine-api", "read")
 		s.startDaemon(t, s.n3)
 		awaitAnswers()
 		put(t, "found", s.n2, project(t, "two"), "409", "--engine-api full")

@@ -39,23 +39,23 @@ services:
 volumes: {db: , cache: , app: , alone: }
 `
 	for _, n := range s.nodes() {
-		base := s.dockerAt(t, n.Host(), "create", image, "tiny", "sleep")
-		s.dockerAt(t, n.Host(), "commit", "-c", "VOLUME /data", base, "declares:1")
-		s.dockerAt(t, n.Host(), "rm", base)
+		base := s.DockerAt(t, n.Host(), "create", image, "tiny", "sleep")
+		s.DockerAt(t, n.Host(), "commit", "-c", "VOLUME /data", base, "declares:1")
+		s.DockerAt(t, n.Host(), "rm", base)
 	}
 	path := filepath.Join(t.TempDir(), "compose.yaml")
 	must(t, os.WriteFile(path, []byte(file), 0o600))
-	s.run(t, s.n1, s.exe, "deploy", "--host", s.n1.api, "--timeout", waitTimeout.String(), "-f", path, "shop")
+	s.run(t, s.n1, s.Exe, "deploy", "--host", s.n1.DaemonHost, "--timeout", waitTimeout.String(), "-f", path, "shop")
 	for _, service := range []string{"backup", "alone", "redis", "queue"} {
 		s.wantOn(t, "shop_"+service+".1", s.n2)
 	}
 	for _, n := range []*node{s.n1, s.n3} {
-		if left := s.dockerAt(t, n.Host(), "volume", "ls", "-q", "-f", "name=shop_"); left != "" {
+		if left := s.DockerAt(t, n.Host(), "volume", "ls", "-q", "-f", "name=shop_"); left != "" {
 			t.Errorf("%s has the volumes %s", n.Name, left)
 		}
 	}
 	s.waitForCopies(t, "shop_db", "n2 current")
-	s.docker(t, "stack", "rm", "shop")
+	s.Docker(t, "stack", "rm", "shop")
 }
 
 func (s *swarm) testApart(t *testing.T) {
@@ -66,7 +66,7 @@ func (s *swarm) testApart(t *testing.T) {
 	s.skepVolume(t, "move", "left", "n3")
 	s.wantOn(t, "both.1", s.n3)
 	s.wantNote(t, "both.1", note)
-	s.docker(t, "service", "rm", "left", "right", "both")
+	s.Docker(t, "service", "rm", "left", "right", "both")
 }
 
 func (s *swarm) testReaderConstraint(t *testing.T) {
@@ -80,18 +80,18 @@ func (s *swarm) testReaderConstraint(t *testing.T) {
 	if now := s.running(t, "orders.1"); now != database {
 		t.Errorf("the database %v was replaced by %v", database, now)
 	}
-	s.docker(t, "service", "rm", "report", "orders")
+	s.Docker(t, "service", "rm", "report", "orders")
 }
 
 func (s *swarm) testRunningContainer(t *testing.T) {
 	s.fill(t, s.n3, "live", note)
-	s.dockerAt(t, s.n3.Host(), "run", "-d", "--name", "by-hand", "-v", "live:/data", image, "tiny", "sleep")
+	s.DockerAt(t, s.n3.Host(), "run", "-d", "--name", "by-hand", "-v", "live:/data", image, "tiny", "sleep")
 	s.create(t, "live", "live")
 	s.waitForReason(t, "live", "the container by-hand on n3 writes")
 	s.wantListed(t, "the container by-hand writes")
-	s.dockerAt(t, s.n3.Host(), "stop", "by-hand")
+	s.DockerAt(t, s.n3.Host(), "stop", "by-hand")
 	s.wantNote(t, "live.1", note)
-	s.docker(t, "service", "rm", "live")
+	s.Docker(t, "service", "rm", "live")
 }
 
 func (s *swarm) testFirstSlot(t *testing.T) {
@@ -100,14 +100,14 @@ func (s *swarm) testFirstSlot(t *testing.T) {
 	s.update(t, "scaled", "--replicas", "2")
 	s.running(t, "scaled.2")
 	s.setAvailability(t, s.n2, "pause")
-	s.dockerAt(t, s.n2.Host(), "kill", first.Name)
+	s.DockerAt(t, s.n2.Host(), "kill", first.Name)
 	s.waitForReason(t, "scaled", "volume scaled on n2, which is paused")
 	s.setAvailability(t, s.n2, "active")
 	s.wantNote(t, "scaled.1", note)
 	s.update(t, "scaled", "--replicas", "1")
 	s.waitUntilStopped(t, "scaled.2.")
 	s.wantNote(t, "scaled.1", note)
-	s.docker(t, "service", "rm", "scaled")
+	s.Docker(t, "service", "rm", "scaled")
 }
 
 // makeDirectory creates an empty directory on all nodes. Each machine has an /opt of its own.
@@ -130,7 +130,7 @@ func (s *swarm) testLabeledDirectory(t *testing.T) {
 	s.wantNote(t, "uploads.1", "copied")
 	s.waitForCopies(t, dir, "n3 current", "n2 given-up")
 	s.wantListed(t, dir)
-	s.docker(t, "service", "rm", "uploads")
+	s.Docker(t, "service", "rm", "uploads")
 }
 
 func (s *swarm) testPlainDirectory(t *testing.T) {
@@ -143,20 +143,20 @@ func (s *swarm) testPlainDirectory(t *testing.T) {
 	s.update(t, "plain", "--constraint-add", "node.hostname!=n2")
 	s.waitForReason(t, "plain", dir, "n2")
 	s.wantNote(t, "plain.1", "")
-	s.docker(t, "service", "rm", "plain")
+	s.Docker(t, "service", "rm", "plain")
 }
 
 func (s *swarm) testReadingJob(t *testing.T) {
 	s.createOn(t, s.n2, "saved", "saved")
 	s.setAvailability(t, s.n2, "pause")
-	s.docker(t, createArgs("save", "saved,ro", "--mode", "replicated-job", image, "tiny", "cat", "/data/note")...)
+	s.Docker(t, createArgs("save", "saved,ro", "--mode", "replicated-job", image, "tiny", "cat", "/data/note")...)
 	s.waitForReason(t, "save", "volume saved on n2, which is paused")
 	s.cut(t, s.n2)
 	s.setAvailability(t, s.n2, "active")
 	s.waitForReason(t, "save", "volume saved on n2, which is down")
 	s.reconnect(t, s.n2)
 	eventually(t, func() error {
-		return contains(s.docker(t, "service", "ps", "--format", "{{.Node}} {{.CurrentState}}", "save"), "n2 Complete")
+		return contains(s.Docker(t, "service", "ps", "--format", "{{.Node}} {{.CurrentState}}", "save"), "n2 Complete")
 	})
 }
 
@@ -168,18 +168,18 @@ func TestRecover_asksTheNodes(t *testing.T) {
 	s.waitForCopies(t, "db", "n2 current")
 	s.update(t, "db", "--replicas", "0")
 	s.waitUntilStopped(t, "db.")
-	outdated := s.n1.stateDir + ".outdated"
-	s.n1.daemon.Stop(t)
-	s.run(t, s.n1, "cp", "-a", s.n1.stateDir, outdated)
-	s.n1.daemon.Start(t)
+	outdated := s.n1.StateDir + ".outdated"
+	s.n1.Daemon.Stop(t)
+	s.run(t, s.n1, "cp", "-a", s.n1.StateDir, outdated)
+	s.n1.Daemon.Start(t)
 	s.retrySkepVolume(t, "move", "db", "n3") // until the nodes have connected
 	s.fill(t, s.n3, "db", "newer")
 
-	s.n1.daemon.Stop(t)
-	must(t, os.RemoveAll(s.n1.stateDir))
-	must(t, os.Rename(outdated, s.n1.stateDir))
-	must(t, contains(s.run(t, s.n1, s.exe, "recover", "--apply", "--state-dir", s.n1.stateDir), "db on n2"))
-	s.n1.daemon.Start(t)
+	s.n1.Daemon.Stop(t)
+	must(t, os.RemoveAll(s.n1.StateDir))
+	must(t, os.Rename(outdated, s.n1.StateDir))
+	must(t, contains(s.run(t, s.n1, s.Exe, "recover", "--apply", "--state-dir", s.n1.StateDir), "db on n2"))
+	s.n1.Daemon.Start(t)
 	s.waitForNode(t, s.n1, "ready")
 	s.update(t, "db", "--replicas", "1")
 	s.waitForReason(t, "db", "which has data on", "n2", "n3")

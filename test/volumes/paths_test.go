@@ -34,10 +34,10 @@ func TestPaths_areDataLikeVolumes(t *testing.T) {
 		out, _ := s.trySkepVolume("move", inner, "n3")
 		must(t, contains(out, "n3 has other files at "+outer, "--replace"))
 
-		s.dockerAt(t, s.n2.Host(), "run", "-d", "--name", "reader", "--network", "none", "-v", inner+":/db:ro", image, "tiny", "sleep")
+		s.DockerAt(t, s.n2.Host(), "run", "-d", "--name", "reader", "--network", "none", "-v", inner+":/db:ro", image, "tiny", "sleep")
 		out, _ = s.trySkepVolume("move", outer, "n1")
 		must(t, contains(out, "container reader"))
-		s.dockerAt(t, s.n2.Host(), "rm", "-f", "reader")
+		s.DockerAt(t, s.n2.Host(), "rm", "-f", "reader")
 
 		s.shellOn(t, s.n2, `mv $1 /opt/elsewhere; ln -s /opt/elsewhere $1`, inner)
 		for _, command := range [][]string{{"move", outer, "n1"}, {"export", "-o", work + "/link.tar", outer, inner}} {
@@ -88,7 +88,7 @@ func TestPaths_areDataLikeVolumes(t *testing.T) {
 	})
 	step(t, "a directory that was given up", func(t *testing.T) {
 		s.run(t, s.n3, "rm", "-r", inner)
-		s.dockerAt(t, s.n3.Host(), "kill", s.running(t, "db.1").Name)
+		s.DockerAt(t, s.n3.Host(), "kill", s.running(t, "db.1").Name)
 		s.waitForReason(t, "db", "vanished from n3")
 		s.retrySkepVolume(t, "give-up", "--yes", inner)
 		s.waitForFile(t, "/acme", "keys")

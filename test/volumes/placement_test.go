@@ -15,7 +15,7 @@ const notOnN2 = "--constraint=node.hostname!=n2"
 // crowd gives a node more tasks than any other, so that only data can be the reason to choose it.
 func (s *swarm) crowd(t *testing.T, n *node) {
 	t.Helper()
-	s.docker(t, "service", "create", "--detach", "--no-resolve-image", "--name", "crowd", "--replicas", "2",
+	s.Docker(t, "service", "create", "--detach", "--no-resolve-image", "--name", "crowd", "--replicas", "2",
 		"--network", "host", "--constraint", "node.hostname=="+n.Name, image, "tiny", "sleep")
 	s.wantOn(t, "crowd.2", n)
 }
@@ -26,21 +26,21 @@ func testPlacement(t *testing.T, s *swarm) {
 	s.createOn(t, s.n3, "notes", "notes", notOnN2)
 
 	step(t, "after a scale to 0 and 1", func(t *testing.T) {
-		s.docker(t, "service", "scale", "--detach", "notes=0")
+		s.Docker(t, "service", "scale", "--detach", "notes=0")
 		s.waitUntilStopped(t, "notes.")
-		s.docker(t, "service", "scale", "--detach", "notes=1")
+		s.Docker(t, "service", "scale", "--detach", "notes=1")
 		s.wantNote(t, "notes.1", note)
 	})
 	step(t, "after the service was removed and created again", func(t *testing.T) {
-		s.docker(t, "service", "rm", "notes")
+		s.Docker(t, "service", "rm", "notes")
 		// This program ignores SIGTERM, so that a task which started too early would overlap with it.
-		s.docker(t, createArgs("notes", "notes", notOnN2, "--stop-grace-period", "1s", image, "tiny", "stay")...)
+		s.Docker(t, createArgs("notes", "notes", notOnN2, "--stop-grace-period", "1s", image, "tiny", "stay")...)
 		s.wantNote(t, "notes.1", note)
 		s.wantOneAtATime(t, "notes.1")
 	})
 	step(t, "start-first stops the old writer first, and warns", func(t *testing.T) {
 		old := s.running(t, "notes.1")
-		out, err := s.cli.Command(t.Context(), s.manager.api, s.dir, "service", "update", "--detach", "--no-resolve-image",
+		out, err := s.CLI.Command(t.Context(), s.Manager.DaemonHost, s.Dir, "service", "update", "--detach", "--no-resolve-image",
 			"--update-order", "start-first", "--args", "tiny sleep", "notes").CombinedOutput()
 		must(t, contains(string(out), "start-first", "volume notes"))
 		must(t, err)
@@ -49,10 +49,10 @@ func testPlacement(t *testing.T, s *swarm) {
 		s.wantOneAtATime(t, "notes.1")
 	})
 	t.Run("a job", func(t *testing.T) {
-		s.docker(t, createArgs("backup", "notes", notOnN2, "--mode", "replicated-job", image, "tiny", "cat", "/data/note")...)
+		s.Docker(t, createArgs("backup", "notes", notOnN2, "--mode", "replicated-job", image, "tiny", "cat", "/data/note")...)
 		eventually(t, func() error {
 			var tasks []struct{ Status struct{ State string } }
-			err := labtest.Get(s.manager.api, "/tasks?"+labtest.Filters("service=backup"), &tasks)
+			err := labtest.Get(s.Manager.DaemonHost, "/tasks?"+labtest.Filters("service=backup"), &tasks)
 			if err == nil && (len(tasks) != 1 || tasks[0].Status.State != "complete") {
 				err = fmt.Errorf("the job has the tasks %v, want one that is complete", tasks)
 			}
@@ -64,8 +64,8 @@ func testPlacement(t *testing.T, s *swarm) {
 		s.wantNote(t, "second.1", note)
 	})
 	t.Run("docker run", func(t *testing.T) {
-		s.dockerAt(t, s.n1.Host(), "volume", "create", "notes") // an empty one of the same name
-		if got := s.docker(t, "run", "--rm", "-v", "notes:/data", image, "tiny", "cat", "/data/note"); got != note {
+		s.DockerAt(t, s.n1.Host(), "volume", "create", "notes") // an empty one of the same name
+		if got := s.Docker(t, "run", "--rm", "-v", "notes:/data", image, "tiny", "cat", "/data/note"); got != note {
 			t.Errorf("the container has read %q, want %q", got, note)
 		}
 	})

@@ -27,37 +27,37 @@ func TestPolicies(t *testing.T) {
 func (s *swarm) testEmptyCopies(t *testing.T) {
 	for _, n := range s.nodes() {
 		eventually(t, func() error { // the manager learns the name of an engine a moment after its node has joined
-			_, err := s.cli.Output(s.manager.api, s.dir, "volume", "create", n.Name+"/empty")
+			_, err := s.CLI.Output(s.Manager.DaemonHost, s.Dir, "volume", "create", n.Name+"/empty")
 			return err
 		})
 	}
 	s.create(t, "empty", "empty")
 	s.wantNote(t, "empty.1", "")
-	s.docker(t, "service", "rm", "empty")
+	s.Docker(t, "service", "rm", "empty")
 }
 
 func (s *swarm) testSlots(t *testing.T) {
 	s.create(t, "shard", "shard-{{.Task.Slot}}", "--replicas", "3")
 	replicas := []string{"shard.1", "shard.2", "shard.3"}
 	for _, replica := range replicas {
-		s.docker(t, "exec", s.running(t, replica).Name, "tiny", "write", "/data/note", replica)
+		s.Docker(t, "exec", s.running(t, replica).Name, "tiny", "write", "/data/note", replica)
 	}
 	// Without volumes, the replica on the fullest node would be removed first.
 	first := s.running(t, "shard.1")
 	s.crowd(t, s.node(first.Node))
-	s.docker(t, "service", "scale", "--detach", "shard=1")
+	s.Docker(t, "service", "scale", "--detach", "shard=1")
 	s.waitUntilStopped(t, "shard.2.")
 	s.waitUntilStopped(t, "shard.3.")
 	if now := s.running(t, "shard.1"); now != first {
 		t.Errorf("scaling down has replaced %v by %v", first, now)
 	}
-	s.docker(t, "service", "scale", "--detach", "shard=0")
+	s.Docker(t, "service", "scale", "--detach", "shard=0")
 	s.waitUntilStopped(t, "shard.")
-	s.docker(t, "service", "scale", "--detach", "shard=3")
+	s.Docker(t, "service", "scale", "--detach", "shard=3")
 	for _, replica := range replicas {
 		s.wantNote(t, replica, replica)
 	}
-	s.docker(t, "service", "rm", "shard", "crowd")
+	s.Docker(t, "service", "rm", "shard", "crowd")
 }
 
 func (s *swarm) testConstraint(t *testing.T) {
@@ -68,9 +68,9 @@ func (s *swarm) testConstraint(t *testing.T) {
 	s.wantNote(t, "small.1", note)
 	s.waitForCopies(t, "small", "n3 current", "n2 moved")
 	s.wantOneAtATime(t, "small.1")
-	s.docker(t, "volume", "rm", "n2/small")
+	s.Docker(t, "volume", "rm", "n2/small")
 	s.waitForCopies(t, "small", "n3 current")
-	s.docker(t, "service", "rm", "small")
+	s.Docker(t, "service", "rm", "small")
 }
 
 func (s *swarm) testLimit(t *testing.T) {
@@ -78,7 +78,7 @@ func (s *swarm) testLimit(t *testing.T) {
 	writePayload(t, s.n2.volumeDir("large"), 2, 1<<20)
 	old := s.running(t, "large.1")
 	s.drain(t, s.n1, []string{"n2"}, 1, "nothing was changed", "large of large.1 cannot move", "--keep-data")
-	s.docker(t, "node", "update", "--availability", "drain", "n2")
+	s.Docker(t, "node", "update", "--availability", "drain", "n2")
 	s.waitForReason(t, "large", "volume large on n2", "--volume-move-limit", "skep volume move large")
 	if now, err := s.runningTask("large.1"); now != old {
 		t.Errorf("%v has not run on: %v, %v", old, now, err)
@@ -86,8 +86,8 @@ func (s *swarm) testLimit(t *testing.T) {
 	s.skepVolume(t, "move", "large", "n3")
 	s.wantOn(t, "large.1", s.n3)
 	s.wantNote(t, "large.1", note)
-	s.docker(t, "node", "update", "--availability", "active", "n2")
-	s.docker(t, "service", "rm", "large")
+	s.Docker(t, "node", "update", "--availability", "active", "n2")
+	s.Docker(t, "service", "rm", "large")
 }
 
 func (s *swarm) testLeaving(t *testing.T) {
@@ -104,7 +104,7 @@ func (s *swarm) testLeaving(t *testing.T) {
 	s.skepVolume(t, "give-up", "--yes", "lost")
 	s.wantNote(t, "lost.1", "")
 	s.wantGiveUpTraced(t, "lost", s.n2)
-	s.docker(t, "exec", "lost.1", "tiny", "write", "/data/note", "newer")
+	s.Docker(t, "exec", "lost.1", "tiny", "write", "/data/note", "newer")
 	current := s.running(t, "lost.1")
 
 	s.reconnect(t, s.n2)
@@ -114,12 +114,12 @@ func (s *swarm) testLeaving(t *testing.T) {
 	s.waitForCopies(t, "lost", current.Node+" current", "n2 given-up")
 
 	// Nothing was deleted, so the user can go back.
-	s.docker(t, "service", "scale", "--detach", "lost=0")
+	s.Docker(t, "service", "scale", "--detach", "lost=0")
 	s.waitUntilStopped(t, "lost.")
 	s.retrySkepVolume(t, "use", "--yes", "lost", "n2") // until the manager knows that the task has stopped
-	s.docker(t, "service", "scale", "--detach", "lost=1")
+	s.Docker(t, "service", "scale", "--detach", "lost=1")
 	s.wantNote(t, "lost.1", note)
-	s.docker(t, "service", "rm", "cache", "lost")
+	s.Docker(t, "service", "rm", "cache", "lost")
 }
 
 func (s *swarm) testNodeRemoval(t *testing.T) {
@@ -127,19 +127,20 @@ func (s *swarm) testNodeRemoval(t *testing.T) {
 	s.createOn(t, s.n3, "patient", "patient")
 	s.powerOff(t, s.n3)
 	s.waitForReason(t, "orphan", "waits for the volume orphan on n3, which is down")
-	s.docker(t, "node", "rm", "n3")
+	s.Docker(t, "node", "rm", "n3")
 	s.waitForReason(t, "orphan", "on n3, which was removed", "skep volume give-up orphan")
 	s.wantListed(t, "on n3, which was removed")
 	s.skepVolume(t, "give-up", "--yes", "orphan")
 	s.wantNote(t, "orphan.1", "")
 	s.wantGiveUpTraced(t, "orphan", s.n3)
-	s.docker(t, "exec", "orphan.1", "tiny", "write", "/data/note", "newer")
+	s.Docker(t, "exec", "orphan.1", "tiny", "write", "/data/note", "newer")
 	current := s.running(t, "orphan.1")
 
 	// The machine returns as a new node, with the old copy.
-	must(t, os.RemoveAll(s.n3.stateDir))
+	must(t, os.RemoveAll(s.n3.StateDir))
 	s.boot(t, s.n3)
-	s.join(t, s.n3, "worker")
+	must(t, s.Join(s.n3.Node, "worker"))
+	s.waitForNode(t, s.n3, "ready")
 	s.wantNote(t, "patient.1", note) // found by its token
 	s.update(t, "orphan", "--constraint-add", "node.hostname==n3")
 	s.waitForReason(t, "orphan", "waits for the volume orphan on "+current.Node)
@@ -156,12 +157,12 @@ func (s *swarm) wantGiveUpTraced(t *testing.T, volume string, n *node) {
 	t.Helper()
 	eventually(t, func() error {
 		until := fmt.Sprint(time.Now().Unix())
-		events := s.docker(t, "events", "--since", "1", "--until", until, "--filter", "type=volume", "--filter",
+		events := s.Docker(t, "events", "--since", "1", "--until", until, "--filter", "type=volume", "--filter",
 			"event=give-up", "--format", "{{.Actor.Attributes.name}} on {{.Actor.Attributes.node}}")
 		return contains(events, volume+" on "+n.Name)
 	})
 	eventually(t, func() error {
-		log, err := os.ReadFile(filepath.Join(s.manager.stateDir, "audit.log"))
+		log, err := os.ReadFile(filepath.Join(s.Manager.StateDir, "audit.log"))
 		for entry := range strings.Lines(string(log)) {
 			if contains(entry, "/give-up", `"name":"`+volume+`"`, `"ok"`) == nil {
 				return nil

@@ -27,7 +27,7 @@ const (
 func (s *swarm) connect(ctx context.Context, n *node) (*postgres.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	conn, err := s.lab.Dial(ctx, netip.AddrPortFrom(n.Addr, postgresPort))
+	conn, err := s.Lab.Dial(ctx, netip.AddrPortFrom(n.Addr, postgresPort))
 	if err != nil {
 		return nil, err
 	}

@@ -37,9 +37,9 @@ type database struct {
 // while its volume is moved back. n1 has the image and could run the server at any time.
 func testPostgres(t *testing.T, s *swarm) {
 	bin := programs.PostgresDir(t)
-	must(t, s.lab.Load(t.Context(), labtest.ImageTar(t, postgresImage, programs.PostgresFiles(t)), "n1", "n2"))
+	must(t, s.Lab.Load(t.Context(), labtest.ImageTar(t, postgresImage, programs.PostgresFiles(t)), "n1", "n2"))
 	// SIGINT is the fast shutdown, as in the official image. After SIGTERM, the server waits for its clients.
-	s.docker(t, createArgs("db", "rows", "--network", "host", "--stop-signal", "SIGINT", "--env", "TZ=GMT",
+	s.Docker(t, createArgs("db", "rows", "--network", "host", "--stop-signal", "SIGINT", "--env", "TZ=GMT",
 		"--constraint", "node.hostname!=n3", "--constraint", "node.hostname!=n1", postgresImage, "/start")...)
 	db := database{s, s.startInserts(t)}
 	db.check(t, s.n2)
@@ -53,27 +53,27 @@ func testPostgres(t *testing.T, s *swarm) {
 	step(t, "after its node was cut off", func(t *testing.T) {
 		s.cut(t, s.n2)
 		s.waitForReason(t, "db", "waits for the volume rows on n2", "skep volume give-up rows")
-		must(t, contains(s.docker(t, "info", "--format", "{{.Warnings}}"), "db.1 waits for the volume rows on n2"))
+		must(t, contains(s.Docker(t, "info", "--format", "{{.Warnings}}"), "db.1 waits for the volume rows on n2"))
 		eventually(t, func() error {
-			return contains(s.docker(t, "info", "--format", "{{.Warnings}}"), "The engines of these nodes do not answer: n2")
+			return contains(s.Docker(t, "info", "--format", "{{.Warnings}}"), "The engines of these nodes do not answer: n2")
 		})
 		// The old server still runs, and a client on its side of the cut can use it.
 		must(t, db.insert(func(sql string) error {
 			psql := filepath.Join(bin, "psql")
-			return s.lab.Command(t.Context(), "n2", psql, "-X", "-h", s.n2.Addr.String(), "-U", "postgres", "-c", sql).Run()
+			return s.Lab.Command(t.Context(), "n2", psql, "-X", "-h", s.n2.Addr.String(), "-U", "postgres", "-c", sql).Run()
 		}))
 		s.reconnect(t, s.n2)
 		db.check(t, s.n2)
 	})
 	step(t, "after a drain", func(t *testing.T) {
 		old := s.running(t, "db.1")
-		s.docker(t, "node", "update", "--availability", "drain", "n2")
+		s.Docker(t, "node", "update", "--availability", "drain", "n2")
 		s.waitForReplacement(t, "db.1", old)
 		db.check(t, s.n1)
 		s.waitForCopies(t, "rows", "n1 current", "n2 moved")
 	})
 	step(t, "after a move back onto the older copy", func(t *testing.T) {
-		s.docker(t, "node", "update", "--availability", "active", "n2")
+		s.Docker(t, "node", "update", "--availability", "active", "n2")
 		s.skepVolume(t, "move", "rows", "n2")
 		db.check(t, s.n2)
 		s.waitForCopies(t, "rows", "n2 current", "n1 moved")

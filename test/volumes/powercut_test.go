@@ -52,9 +52,9 @@ func TestMove_survivesPowerCuts(t *testing.T) {
 func (s *swarm) testPowerCut(t *testing.T, name string, cut powerCut) {
 	managers := s.leaderFirst(t)
 	source, target, victim := managers[cut.source], managers[cut.target], managers[cut.victim]
-	s.manager = managers[(cut.victim+1)%len(managers)]
+	s.Manager = managers[(cut.victim+1)%len(managers)].Node
 	// The program ignores SIGTERM, so that the phase Stopping lasts for the grace period.
-	s.docker(t, createArgs(name, name, "--stop-grace-period", "2s", "--constraint", "node.hostname=="+source.Name,
+	s.Docker(t, createArgs(name, name, "--stop-grace-period", "2s", "--constraint", "node.hostname=="+source.Name,
 		image, "tiny", "stay")...)
 	s.wantOn(t, name+".1", source)
 	s.update(t, name, "--constraint-rm", "node.hostname=="+source.Name)
@@ -63,7 +63,7 @@ func (s *swarm) testPowerCut(t *testing.T, name string, cut powerCut) {
 	want := checksums(t, source.volumeDir(name))
 
 	if cut.phase == localvolume.Copying { // or else nearly all data is copied before that phase
-		s.docker(t, "service", "scale", "--detach", name+"=0")
+		s.Docker(t, "service", "scale", "--detach", name+"=0")
 		s.waitUntilStopped(t, name+".1")
 	}
 	s.skepVolume(t, "move", "--detach", name, target.Name)
@@ -82,7 +82,7 @@ func (s *swarm) testPowerCut(t *testing.T, name string, cut powerCut) {
 	}
 
 	eventually(t, func() error {
-		_, err := s.cli.Output(s.manager.api, s.dir, "service", "scale", "--detach", name+"=1")
+		_, err := s.CLI.Output(s.Manager.DaemonHost, s.Dir, "service", "scale", "--detach", name+"=1")
 		return err
 	})
 	current, copies := source, []string{source.Name + " current"}
@@ -90,7 +90,7 @@ func (s *swarm) testPowerCut(t *testing.T, name string, cut powerCut) {
 		current, copies = target, []string{target.Name + " current", source.Name + " moved"}
 	}
 	eventually(t, func() error { // the manager may still list the task that the power cut has ended
-		_, err := s.cli.Output(s.manager.api, s.dir, "exec", name+".1", "tiny", "list", "/data")
+		_, err := s.CLI.Output(s.Manager.DaemonHost, s.Dir, "exec", name+".1", "tiny", "list", "/data")
 		return err
 	})
 	s.wantOn(t, name+".1", current)
@@ -107,9 +107,9 @@ func (s *swarm) testPowerCut(t *testing.T, name string, cut powerCut) {
 		}
 		return nil
 	})
-	s.docker(t, "service", "rm", name)
+	s.Docker(t, "service", "rm", name)
 	eventually(t, func() error { // until the containers are removed
-		_, err := s.cli.Output(s.manager.api, s.dir, "volume", "rm", "--force", name)
+		_, err := s.CLI.Output(s.Manager.DaemonHost, s.Dir, "volume", "rm", "--force", name)
 		return err
 	})
 }
@@ -127,7 +127,7 @@ func (s *swarm) leaderFirst(t *testing.T) []*node {
 				Reachability string
 			}
 		}
-		if err := labtest.Get(s.manager.api, "/nodes", &listed); err != nil {
+		if err := labtest.Get(s.Manager.DaemonHost, "/nodes", &listed); err != nil {
 			return err
 		}
 		var leaders, followers []*node
@@ -211,7 +211,7 @@ func checksums(t *testing.T, dir string) map[string]uint32 {
 // stagedFiles returns the files of a payload that are on the node's disk, but not in the volume.
 func (n *node) stagedFiles(volume string) []string {
 	var found []string
-	for _, root := range []string{n.dataRoot, n.stateDir} {
+	for _, root := range []string{n.dataRoot, n.StateDir} {
 		// Errors are ignored, because files come and go during the walk.
 		_ = filepath.WalkDir(root, func(path string, _ fs.DirEntry, _ error) error {
 			if strings.HasPrefix(filepath.Base(path), payloadPrefix) && filepath.Dir(path) != n.volumeDir(volume) {

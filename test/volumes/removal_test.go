@@ -30,13 +30,13 @@ func (s *swarm) testPrunes(t *testing.T) {
 	for _, socket := range []struct {
 		on   *node
 		host string
-	}{{s.n1, s.n1.api}, {s.n1, "unix:///run/skep/docker.sock"}, {s.n2, s.n2.api}} {
+	}{{s.n1, s.n1.DaemonHost}, {s.n1, "unix:///run/skep/docker.sock"}, {s.n2, s.n2.DaemonHost}} {
 		n := socket.on
 		s.fill(t, n, "slot7", note)
 		s.fill(t, n, "litter", note)
 		s.importImage(t, n, "litter")
 		for _, args := range [][]string{pruneVolumes(), {"image", "prune", "--all", "--force"}} {
-			cmd := s.lab.Command(t.Context(), n.Name, s.cli.Path, append([]string{"-H", socket.host}, args...)...)
+			cmd := s.Lab.Command(t.Context(), n.Name, s.CLI.Path, append([]string{"-H", socket.host}, args...)...)
 			if out, err := cmd.CombinedOutput(); err != nil || contains(string(out), "litter") != nil {
 				t.Errorf("%s at %s: %v\n%s", args, socket.host, err, out)
 			}
@@ -48,8 +48,8 @@ func (s *swarm) testPrunes(t *testing.T) {
 
 // Managers read the containers of tasks late.
 func (s *swarm) testRemovalInUse(t *testing.T) {
-	s.docker(t, "volume", "create", "busy")
-	s.dockerAt(t, s.n2.Host(), "create", "--label", "com.docker.swarm.task", "-v", "busy:/data", image, "tiny")
+	s.Docker(t, "volume", "create", "busy")
+	s.DockerAt(t, s.n2.Host(), "create", "--label", "com.docker.swarm.task", "-v", "busy:/data", image, "tiny")
 	must(t, s.refuses(s.n1, "in use", "volume", "rm", "busy"))
 	s.n1.wantObjects(t, true, "/volumes/busy")
 }
@@ -59,7 +59,7 @@ func (s *swarm) testRemovalEndsRecord(t *testing.T) {
 	for _, through := range []*node{s.n1, s.n2} {
 		for _, args := range [][]string{remove, pruneVolumes()} {
 			s.leaveRecord(t, s.n2, "ended")
-			s.dockerAt(t, through.api, args...)
+			s.DockerAt(t, through.DaemonHost, args...)
 			s.waitForNoRecord(t, "ended")
 		}
 	}
@@ -69,39 +69,39 @@ func (s *swarm) testRemovalEndsRecord(t *testing.T) {
 
 func (s *swarm) testContainersAtHome(t *testing.T) {
 	s.leaveRecord(t, s.n2, "homed")
-	must(t, contains(s.docker(t, readNote("homed")...), note))
+	must(t, contains(s.Docker(t, readNote("homed")...), note))
 	must(t, s.refuses(s.n1, "has no copy", readNote("n3/homed")...))
 	must(t, s.refuses(s.n3, "on another node", readNote("homed")...))
-	s.docker(t, "volume", "create", "n3/homed")
+	s.Docker(t, "volume", "create", "n3/homed")
 	s.fill(t, s.n3, "homed", "chosen")
-	must(t, contains(s.docker(t, readNote("n3/homed")...), "chosen"))
+	must(t, contains(s.Docker(t, readNote("n3/homed")...), "chosen"))
 
 	// The token ends with the volume.
-	s.dockerAt(t, s.n2.Host(), "volume", "rm", "homed")
+	s.DockerAt(t, s.n2.Host(), "volume", "rm", "homed")
 	s.fill(t, s.n2, "homed", "other data")
 	must(t, s.refuses(s.n1, "has vanished", readNote("homed")...))
-	s.dockerAt(t, s.n2.Host(), "create", "--name", "late", "-v", "homed:/data", image, "tiny")
+	s.DockerAt(t, s.n2.Host(), "create", "--name", "late", "-v", "homed:/data", image, "tiny")
 	eventually(t, func() error { return s.refuses(s.n1, "has vanished", "start", "late") })
-	s.docker(t, "rm", "late")
-	s.docker(t, "volume", "rm", "homed")
+	s.Docker(t, "rm", "late")
+	s.Docker(t, "volume", "rm", "homed")
 	s.waitForNoRecord(t, "homed")
 
 	dir := t.TempDir() // all machines see it
 	must(t, os.WriteFile(dir+"/note", []byte(note), 0o600))
 	s.create(t, "bound", dir+",type=bind", "--replicas=0", "--label", "skep.volume-policy=wait")
 	s.skepVolume(t, "use", "--yes", dir, s.n3.Name)
-	s.docker(t, "create", "--name", "follower", "-v", dir+"/:/data", image, "tiny")
+	s.Docker(t, "create", "--name", "follower", "-v", dir+"/:/data", image, "tiny")
 	s.n3.wantObjects(t, true, "/containers/follower/json")
 }
 
 func (s *swarm) testHungEngine(t *testing.T) {
-	s.docker(t, "volume", "create", "doubtful")
+	s.Docker(t, "volume", "create", "doubtful")
 	s.importImage(t, s.n1, "copied")
-	eventually(t, func() error { return labtest.Get(s.n1.api, "/images/copied/json", nil) })
-	s.docker(t, "rm", s.docker(t, "create", "-e", "constraint:node=="+s.n3.Name, "copied", "tiny"))
-	must(t, s.lab.Pause(t.Context(), s.n3.Name))
+	eventually(t, func() error { return labtest.Get(s.n1.DaemonHost, "/images/copied/json", nil) })
+	s.Docker(t, "rm", s.Docker(t, "create", "-e", "constraint:node=="+s.n3.Name, "copied", "tiny"))
+	must(t, s.Lab.Pause(t.Context(), s.n3.Name))
 	defer func() {
-		must(t, s.lab.Unpause(t.Context(), s.n3.Name))
+		must(t, s.Lab.Unpause(t.Context(), s.n3.Name))
 		s.waitForEngine(t, s.n3)
 	}()
 	for _, args := range [][]string{
@@ -122,23 +122,23 @@ func (s *swarm) testHungEngine(t *testing.T) {
 
 func (s *swarm) testCutOffManager(t *testing.T) {
 	s.leaveRecord(t, s.n3, "lost")
-	s.docker(t, "node", "promote", s.n2.Name, s.n3.Name)
+	s.Docker(t, "node", "promote", s.n2.Name, s.n3.Name)
 	for _, n := range s.nodes() {
-		eventually(t, func() error { return labtest.Get(n.api, "/nodes", nil) })
+		eventually(t, func() error { return labtest.Get(n.DaemonHost, "/nodes", nil) })
 	}
 	s.fill(t, s.n3, "unheard", note)
-	must(t, s.lab.Cut(t.Context(), s.n3.Name))
+	must(t, s.Lab.Cut(t.Context(), s.n3.Name))
 	s.create(t, "unheard", "unheard", "--replicas=0")
 	must(t, s.refuses(s.n3, "cannot confirm", pruneVolumes()...))
 	s.n3.wantObjects(t, true, "/volumes/unheard")
 
-	s.docker(t, "node", "demote", s.n3.Name)
+	s.Docker(t, "node", "demote", s.n3.Name)
 	eventually(t, func() error {
-		_, err := s.cli.Output(s.n1.api, s.dir, "node", "rm", "--force", s.n3.Name)
+		_, err := s.CLI.Output(s.n1.DaemonHost, s.Dir, "node", "rm", "--force", s.n3.Name)
 		return err
 	})
 	must(t, s.refuses(s.n1, "which was removed", readNote("lost")...))
-	s.docker(t, "volume", "rm", "lost")
+	s.Docker(t, "volume", "rm", "lost")
 	s.waitForNoRecord(t, "lost")
 }
 
@@ -151,13 +151,13 @@ func readNote(volume string) []string {
 // importImage makes a new image that is in no registry. Its files do not matter.
 func (s *swarm) importImage(t *testing.T, n *node, name string) {
 	t.Helper()
-	s.dockerAt(t, n.Host(), "import", programs.TinyImage(t, image), name)
+	s.DockerAt(t, n.Host(), "import", programs.TinyImage(t, image), name)
 }
 
 // leaveRecord gives a volume a home and no service, as after docker stack rm.
 func (s *swarm) leaveRecord(t *testing.T, n *node, volume string) {
 	t.Helper()
-	s.docker(t, "volume", "create", n.Name+"/"+volume)
+	s.Docker(t, "volume", "create", n.Name+"/"+volume)
 	s.fill(t, n, volume, note)
 	s.skepVolume(t, "use", "--yes", volume, n.Name)
 	s.waitForCopies(t, volume, n.Name+" current")
@@ -173,7 +173,7 @@ func (s *swarm) waitForNoRecord(t *testing.T, volume string) {
 
 // refuses returns an error unless a docker command at the socket of a node fails with a phrase.
 func (s *swarm) refuses(n *node, phrase string, args ...string) error {
-	out, err := s.cli.Output(n.api, s.dir, args...)
+	out, err := s.CLI.Output(n.DaemonHost, s.Dir, args...)
 	if err == nil {
 		return fmt.Errorf("docker %s has succeeded: %s", args, out)
 	}

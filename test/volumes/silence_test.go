@@ -23,12 +23,12 @@ func TestDatabase_keepsItsProcessAndTransactionsThroughCuts(t *testing.T) {
 	// The engines keep their firewall, as usual. Without it, the kernel tracks no connections before skep has written its first
 	// rule for a published port, and that rule then resets those that skep has accepted meanwhile.
 	s := newSwarmOfEngines(t, nil, "worker")
-	must(t, s.lab.Load(t.Context(), labtest.ImageTar(t, postgresImage, programs.PostgresFiles(t)), "n2", "n3"))
+	must(t, s.Lab.Load(t.Context(), labtest.ImageTar(t, postgresImage, programs.PostgresFiles(t)), "n2", "n3"))
 	s.setAvailability(t, s.n1, "drain")
-	s.docker(t, "network", "create", "--driver", "overlay", "shop")
-	s.docker(t, createArgs("db", "rows", "--network", "shop", "--publish", "5432:5432", "--stop-signal", "SIGINT",
+	s.Docker(t, "network", "create", "--driver", "overlay", "shop")
+	s.Docker(t, createArgs("db", "rows", "--network", "shop", "--publish", "5432:5432", "--stop-signal", "SIGINT",
 		"--env", "TZ=GMT", "--constraint", "node.hostname==n2", postgresImage, "/start")...)
-	s.docker(t, "service", "create", "--detach", "--name", "app", "--network", "shop", "--tty", "--stop-signal", "SIGKILL",
+	s.Docker(t, "service", "create", "--detach", "--name", "app", "--network", "shop", "--tty", "--stop-signal", "SIGKILL",
 		"--constraint", "node.hostname==n3", postgresImage, "/bin/sh")
 	server := s.running(t, "db.1")
 	clients := []func(sql string) string{s.sessionByPort(t, s.n3), s.sessionByName(t, s.n3)}
@@ -45,7 +45,7 @@ func TestDatabase_keepsItsProcessAndTransactionsThroughCuts(t *testing.T) {
 		length time.Duration
 	}{{s.n2, 5 * time.Second}, {s.n2, time.Minute}, {s.n1, 25 * time.Second}} {
 		end := time.Now().Add(cut.length)
-		must(t, s.lab.Cut(t.Context(), cut.node.Name))
+		must(t, s.Lab.Cut(t.Context(), cut.node.Name))
 		s.waitForReason(t, "db", "on n2, which is down")
 		must(t, backoff.Sleep(t.Context(), time.Until(end)))
 		s.reconnect(t, cut.node)
@@ -63,7 +63,7 @@ func TestDatabase_keepsItsProcessAndTransactionsThroughCuts(t *testing.T) {
 func (s *swarm) sessionByPort(t *testing.T, n *node) func(sql string) string {
 	var session *postgres.Conn
 	eventually(t, func() error {
-		conn, err := s.lab.Dial(t.Context(), netip.AddrPortFrom(n.Addr, postgresPort))
+		conn, err := s.Lab.Dial(t.Context(), netip.AddrPortFrom(n.Addr, postgresPort))
 		if err == nil {
 			session, err = postgres.Open(conn, waitTimeout)
 		}
@@ -80,7 +80,7 @@ func (s *swarm) sessionByPort(t *testing.T, n *node) func(sql string) string {
 // sessionByName is like sessionByPort for psql in the task of the service app. It runs through the engine's own socket,
 // which no cut interrupts.
 func (s *swarm) sessionByName(t *testing.T, n *node) func(sql string) string {
-	psql := s.lab.Command(t.Context(), n.Name, "docker", "-H", n.Host(), "exec", "-i", s.running(t, "app.1").Name,
+	psql := s.Lab.Command(t.Context(), n.Name, "docker", "-H", n.Host(), "exec", "-i", s.running(t, "app.1").Name,
 		programs.PostgresDir(t)+"/psql", "-XqAt", "host=db user=postgres tcp_user_timeout=60000")
 	psql.Stderr = t.Output()
 	in, err := psql.StdinPipe()

@@ -27,14 +27,14 @@ func (s *swarm) testStackCommands(t *testing.T) {
 			"--mount=type=bind,src=/mnt/shop/a/b,dst=/inner", "--mount=type=bind,src=/mnt/shop/c,dst=/single")...)
 		s.running(t, "shop_web.1")
 		for _, file := range files {
-			s.docker(t, "exec", "shop_web.1", "tiny", "write", file, text+file)
+			s.Docker(t, "exec", "shop_web.1", "tiny", "write", file, text+file)
 		}
 	}
 	wantExported := func() {
 		t.Helper()
 		for _, file := range files {
 			eventually(t, func() error {
-				out, err := s.cli.Output(s.manager.api, s.dir, "exec", "shop_web.1", "tiny", "cat", file)
+				out, err := s.CLI.Output(s.Manager.DaemonHost, s.Dir, "exec", "shop_web.1", "tiny", "cat", file)
 				return errors.Join(err, contains(out, "exported"+file))
 			})
 		}
@@ -52,7 +52,7 @@ func (s *swarm) testStackCommands(t *testing.T) {
 	t.Log(s.shell(t, dir, "skep volume export --stack shop -o shop.tar 2>&1; tar -tf shop.tar"))
 
 	// The new service has other anonymous volumes.
-	s.docker(t, "service", "rm", "shop_web")
+	s.Docker(t, "service", "rm", "shop_web")
 	s.waitUntilStopped(t, "shop_web")
 	createWeb("later")
 	const stop = "skep stop shop_db shop_report shop_web"

@@ -22,8 +22,8 @@ import (
 func TestLostDisks_loseMinutes(t *testing.T) {
 	t.Parallel()
 	s, images := newSwarm(t, "worker"), labtest.ImageTar(t, postgresImage, programs.PostgresFiles(t))
-	must(t, s.lab.Load(t.Context(), images, "n1", "n2"))
-	s.docker(t, createArgs("db", "shop_data", "--network", "host", "--stop-signal", "SIGINT", "--env", "TZ=GMT",
+	must(t, s.Lab.Load(t.Context(), images, "n1", "n2"))
+	s.Docker(t, createArgs("db", "shop_data", "--network", "host", "--stop-signal", "SIGINT", "--env", "TZ=GMT",
 		"--constraint", "node.hostname==n2", postgresImage, "/start")...)
 	db := database{s, s.startInserts(t)}
 	db.check(t, s.n2)
@@ -31,7 +31,7 @@ func TestLostDisks_loseMinutes(t *testing.T) {
 	step(t, "from the standby", func(t *testing.T) {
 		safe := db.rows()
 		s.waitForStandby(t, "shop_data", s.n3, time.Now())
-		id := s.dockerAt(t, s.n2.Host(), "images", "--quiet", postgresImage)
+		id := s.DockerAt(t, s.n2.Host(), "images", "--quiet", postgresImage)
 		eventually(t, func() error { return labtest.Get(s.n3.Host(), "/images/"+id+"/json", nil) })
 		s.powerOff(t, s.n2)
 		must(t, os.RemoveAll(s.n2.volumeDir("shop_data")))
@@ -44,17 +44,17 @@ func TestLostDisks_loseMinutes(t *testing.T) {
 	})
 
 	vault, safe := t.TempDir(), db.rows()
-	key, backup := filepath.Join(s.dir, "key"), filepath.Join(s.dir, "backup")
+	key, backup := filepath.Join(s.Dir, "key"), filepath.Join(s.Dir, "backup")
 	s.shell(t, vault, "skep backup --create-key $1; skep volume export -o shop_data.tar shop_data", key)
-	s.run(t, s.n1, s.exe, "backup", "--state-dir", s.n1.stateDir, "--key-file", key, backup)
+	s.run(t, s.n1, s.Exe, "backup", "--state-dir", s.n1.StateDir, "--key-file", key, backup)
 	s.powerOff(t, s.n1)
 	s.powerOff(t, s.n3)
 	db.keepOnly(safe)
-	for _, dir := range []string{s.n1.stateDir, s.n1.standbys(), s.n3.volumeDir("shop_data")} {
+	for _, dir := range []string{s.n1.StateDir, s.n1.standbys(), s.n3.volumeDir("shop_data")} {
 		must(t, os.RemoveAll(dir))
 	}
-	must(t, s.lab.Start(t.Context(), "n1"))
-	s.run(t, s.n1, s.exe, "restore", "--state-dir", s.n1.stateDir, "--key-file", key,
+	must(t, s.Lab.Start(t.Context(), "n1"))
+	s.run(t, s.n1, s.Exe, "restore", "--state-dir", s.n1.StateDir, "--key-file", key,
 		"--advertise-addr", s.n1.Addr.String(), backup)
 	s.startDaemon(t, s.n1)
 	s.waitForReason(t, "db", "waits for the volume shop_data")
@@ -71,7 +71,7 @@ func (in *inserter) keepOnly(rows []string) {
 
 func (s *swarm) daemonPID(t *testing.T, n *node) int {
 	t.Helper()
-	pid, err := labtest.ServerOf(strings.TrimPrefix(n.api, "unix://"))
+	pid, err := labtest.ServerOf(strings.TrimPrefix(n.DaemonHost, "unix://"))
 	must(t, err)
 	return pid
 }
@@ -80,7 +80,7 @@ func (s *swarm) daemonPID(t *testing.T, n *node) int {
 func (s *swarm) waitForFile(t *testing.T, path, text string) {
 	t.Helper()
 	eventually(t, func() error {
-		out, err := s.cli.Output(s.manager.api, s.dir, "exec", "db.1", "tiny", "cat", path)
+		out, err := s.CLI.Output(s.Manager.DaemonHost, s.Dir, "exec", "db.1", "tiny", "cat", path)
 		return errors.Join(err, contains(out, text))
 	})
 }
@@ -98,7 +98,7 @@ func (s *swarm) stopped(t *testing.T, n *node, do func()) {
 func TestStandby_survivesFaults(t *testing.T) {
 	t.Parallel()
 	s := newSwarm(t, "worker")
-	s.docker(t, "swarm", "update", "--dispatcher-heartbeat", "30s")
+	s.Docker(t, "swarm", "update", "--dispatcher-heartbeat", "30s")
 	s.createOn(t, s.n2, "db", "data", "--constraint", "node.hostname!=n1")
 	s.update(t, "db", "--label-add", "skep.standby=1s")
 	s.waitForStandby(t, "data", s.n3, time.Now())
@@ -137,10 +137,10 @@ func TestStandby_survivesFaults(t *testing.T) {
 func TestFullDisk_letsTheDataOut(t *testing.T) {
 	t.Parallel()
 	s := newSwarm(t, "worker")
-	s.docker(t, "swarm", "update", "--dispatcher-heartbeat", "30s")
-	must(t, s.lab.Stop(t.Context(), s.n2.Name))
-	s.run(t, s.n2, "sh", "-ec", `mount -o loop $1 /mnt; cp -a $0/. /mnt; mount --bind /mnt $0`, s.n2.dataRoot, labtest.DiskImage(t, "ext4", s.dir))
-	must(t, s.lab.Start(t.Context(), s.n2.Name))
+	s.Docker(t, "swarm", "update", "--dispatcher-heartbeat", "30s")
+	must(t, s.Lab.Stop(t.Context(), s.n2.Name))
+	s.run(t, s.n2, "sh", "-ec", `mount -o loop $1 /mnt; cp -a $0/. /mnt; mount --bind /mnt $0`, s.n2.dataRoot, labtest.DiskImage(t, "ext4", s.Dir))
+	must(t, s.Lab.Start(t.Context(), s.n2.Name))
 	s.createOn(t, s.n2, "db", "data", "--constraint", "node.hostname!=n1")
 	s.update(t, "db", "--label-add", "skep.standby=1s")
 	s.waitForStandby(t, "data", s.n3, time.Now())
@@ -216,7 +216,7 @@ func TestImport_isWholeOrNothing(t *testing.T) {
 	must(t, contains(s.shell(t, dir, "skep volume export $1 | tar -xO ./file", uploads), "picture"))
 	s.fill(t, s.n2, "data", "later")
 	refused("skep volume import --yes -i data.tar data", "docker service scale db=0")
-	s.docker(t, "service", "scale", "--detach", "db=0")
+	s.Docker(t, "service", "scale", "--detach", "db=0")
 	eventually(t, func() error {
 		out, _ := s.trySkepVolume("import", "--yes", "data")
 		return contains(out, "cut or damaged")
@@ -232,7 +232,7 @@ func TestImport_isWholeOrNothing(t *testing.T) {
 	older := regexp.MustCompile(`data\.older-\d+-\d+`).FindString(s.shell(t, dir, "skep volume import --yes data <data.tar"))
 	must(t, contains(s.shell(t, dir, "skep volume export $1 | tar -xO ./note", older), "later"))
 	s.wantListed(t, "older copy of data (replaced")
-	s.docker(t, "service", "scale", "--detach", "db=1")
+	s.Docker(t, "service", "scale", "--detach", "db=1")
 	s.waitForFile(t, "/data/note", note)
 
 	s.waitForStandby(t, "data", s.n3, time.Now())
@@ -247,7 +247,7 @@ func TestImport_isWholeOrNothing(t *testing.T) {
 	s.waitForNode(t, s.n2, "ready")
 	s.waitForCopies(t, "data", "n3 current", "n2 given-up")
 	step(t, "of the writes that were given up", func(t *testing.T) { s.testKeptWrites(t, uploads, older) })
-	s.docker(t, "service", "rm", "db")
+	s.Docker(t, "service", "rm", "db")
 	step(t, "of a stack", s.testStackCommands)
 }
 
@@ -263,7 +263,7 @@ func (s *swarm) testKeptWrites(t *testing.T, uploads, renamed string) {
 		return contains(fmt.Sprint(commands), "n2/data")
 	})
 	s.waitForEngine(t, s.n2)
-	s.docker(t, pruneVolumes()...)
+	s.Docker(t, pruneVolumes()...)
 	must(t, contains(s.shell(t, dir, commands[1]+"; tar -xOf older-*.tar --wildcards '*/late'"), "last order"))
 	must(t, contains(s.shell(t, dir, "skep volume export n2/$1 | tar -xO ./note", renamed), "later"))
 	file := uploads + ".older-20270101-093502"
@@ -275,8 +275,8 @@ func (s *swarm) testKeptWrites(t *testing.T, uploads, renamed string) {
 	s.shell(t, dir, `! cmp "$1" "$2"`, filepath.Join(s.n2.volumeDir("data"), "../skep-token"), waitForToken(t, s.n3, "data"))
 	s.waitForCopies(t, "data", "n3 current", "n2 given-up")
 
-	s.docker(t, strings.Fields(commands[2])...)
-	s.docker(t, "volume", "rm", "n2/"+renamed)
+	s.Docker(t, strings.Fields(commands[2])...)
+	s.Docker(t, "volume", "rm", "n2/"+renamed)
 	s.waitForCopies(t, "data", "n3 current")
 	s.waitForFile(t, "/data/note", note)
 }

@@ -12,7 +12,7 @@ import (
 // shellOn runs a script on a machine, with args as $1 and so on.
 func (s *swarm) shellOn(t *testing.T, n *node, script string, args ...string) {
 	t.Helper()
-	command := s.lab.Command(t.Context(), n.Name, "sh", append([]string{"-ec", script, "sh"}, args...)...)
+	command := s.Lab.Command(t.Context(), n.Name, "sh", append([]string{"-ec", script, "sh"}, args...)...)
 	if out, err := command.CombinedOutput(); err != nil {
 		t.Fatalf("%s on %s: %v\n%s", script, n.Name, err, out)
 	}
@@ -35,7 +35,7 @@ func (s *swarm) wantRefusedUpdate(t *testing.T, service, volume string) {
 	t.Helper()
 	s.update(t, service, "--force")
 	eventually(t, func() error {
-		tasks := s.docker(t, "service", "ps", "--no-trunc", service)
+		tasks := s.Docker(t, "service", "ps", "--no-trunc", service)
 		if contains(tasks, volume+", which has vanished") == nil {
 			return nil
 		}
@@ -56,7 +56,7 @@ func TestToken_tellsTheDataFromItsName(t *testing.T) {
 		disk, point := t.TempDir(), t.TempDir()
 		must(t, os.WriteFile(filepath.Join(disk, "note"), []byte(note+"\n"), 0o644))
 		s.shellOn(t, s.n2, mount, disk, point)
-		s.dockerAt(t, s.n2.Host(), "volume", "create", "-o", "type=none", "-o", "o=bind", "-o", "device="+point, "bound")
+		s.DockerAt(t, s.n2.Host(), "volume", "create", "-o", "type=none", "-o", "o=bind", "-o", "device="+point, "bound")
 		s.create(t, "by-volume", "bound")
 		s.create(t, "by-path", point+",type=bind", "--label", "skep.volume-policy=wait")
 		s.wantOn(t, "by-volume.1", s.n2)
@@ -71,7 +71,7 @@ func TestToken_tellsTheDataFromItsName(t *testing.T) {
 
 		s.shellOn(t, s.n2, mount, disk, point)
 		for _, replica := range []string{"db.1", "by-volume.1", "by-path.1"} {
-			if got := s.dockerAt(t, s.n2.Host(), "exec", s.running(t, replica).Name, "tiny", "cat", "/data/note"); got != note {
+			if got := s.DockerAt(t, s.n2.Host(), "exec", s.running(t, replica).Name, "tiny", "cat", "/data/note"); got != note {
 				t.Errorf("%s has %q", replica, got)
 			}
 		}
@@ -89,13 +89,13 @@ func TestToken_tellsTheDataFromItsName(t *testing.T) {
 	step(t, "a volume that is removed and made again at once", func(t *testing.T) {
 		s.update(t, "db", "--replicas", "0")
 		eventually(t, func() error {
-			_, err := s.cli.Output(s.n2.Host(), s.dir, "volume", "rm", "data")
+			_, err := s.CLI.Output(s.n2.Host(), s.Dir, "volume", "rm", "data")
 			return err
 		})
 		if _, err := os.Stat(tokenFile); err == nil {
 			t.Error("the token has outlived its volume")
 		}
-		s.dockerAt(t, s.n2.Host(), "volume", "create", "data")
+		s.DockerAt(t, s.n2.Host(), "volume", "create", "data")
 		s.update(t, "db", "--replicas", "1")
 		s.waitForReason(t, "db", "vanished from n2", "skep volume give-up data")
 		s.skepVolume(t, "use", "--yes", "data", "n2")
@@ -116,11 +116,11 @@ func TestNotices_sayWhichDataATaskDoesNotKeep(t *testing.T) {
 	s.update(t, "web", "--constraint-rm", "node.hostname==n2", "--constraint-add", "node.hostname==n1")
 	s.waitForReason(t, "web", "has left "+dir+" behind on n2")
 
-	base := s.dockerAt(t, s.n1.Host(), "create", image, "tiny", "sleep")
-	s.dockerAt(t, s.n1.Host(), "commit", "-c", "VOLUME /data/db", base, "declares:1")
-	s.docker(t, createArgs("db", "data", "--constraint", "node.hostname==n1", "declares:1")...)
+	base := s.DockerAt(t, s.n1.Host(), "create", image, "tiny", "sleep")
+	s.DockerAt(t, s.n1.Host(), "commit", "-c", "VOLUME /data/db", base, "declares:1")
+	s.Docker(t, createArgs("db", "data", "--constraint", "node.hostname==n1", "declares:1")...)
 	old := s.running(t, "db.1")
-	s.n1.daemon.Stop(t)
+	s.n1.Daemon.Stop(t)
 	s.startDaemon(t, s.n1)
 	s.waitForReason(t, "db", "files in /data/db end with this task", "--mount-add src=NAME,dst=/data/db")
 

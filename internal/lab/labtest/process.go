@@ -2,8 +2,10 @@ package labtest
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -22,7 +24,8 @@ type Process struct {
 	In   string // a machine, or lab.Hub
 	Exe  string
 	Args []string
-	Log  string // file with its output
+	Env  []string // added to the environment
+	Log  string   // file with its output
 	// Wrapper is a command line that gets Exe and Args as further arguments, and executes them. It may be empty.
 	Wrapper []string
 
@@ -30,27 +33,46 @@ type Process struct {
 	done chan struct{}
 }
 
-// Start starts the process and does not wait until it is ready.
+// Start is like Launch, and fails the test after an error.
 func (p *Process) Start(tb testing.TB) {
 	tb.Helper()
+	if err := p.Launch(); err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// Launch starts the process and does not wait until it is ready.
+func (p *Process) Launch() error {
 	log, err := os.OpenFile(p.Log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
-		tb.Fatal(err)
+		return err
 	}
 	defer log.Close()
 	argv := slices.Concat(p.Wrapper, []string{p.Exe}, p.Args)
-	// Not the test's context: the process runs until it is stopped.
-	p.cmd = p.Lab.Command(context.Background(), p.In, argv[0], argv[1:]...)
-	p.cmd.Stdout, p.cmd.Stderr = log, log
-	if err := p.cmd.Start(); err != nil {
-		tb.Fatalf("start skep: %v", err)
+	cmd := p.Lab.Command(context.Background(), p.In, argv[0], argv[1:]...) // it runs until it is stopped
+	cmd.Env = append(cmd.Environ(), p.Env...)
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := cmd.Start(); err != nil {
+		return fmt.Errorf("start %s: %w", p.Exe, err)
 	}
 	done := make(chan struct{})
+	p.cmd = cmd
 	p.done = done
-	go func(cmd *exec.Cmd) {
+	go func() {
 		defer close(done)
 		_ = cmd.Wait() // its log has the error
-	}(p.cmd)
+	}()
+	return nil
+}
+
+// IsRunning reports whether the process was started, and has not ended.
+func (p *Process) IsRunning() bool {
+	select {
+	case <-p.done:
+		return false
+	default:
+		return p.cmd != nil
+	}
 }
 
 // Done returns a channel that is closed when the last started process has ended.
@@ -67,31 +89,30 @@ func (p *Process) Signal(tb testing.TB, sig syscall.Signal) {
 	}
 }
 
-// Stop terminates the process like a service manager, and fails the test if its log has errors.
+// Stop is like Terminate, and fails the test after an error or if the log has errors.
 func (p *Process) Stop(tb testing.TB) {
 	tb.Helper()
-	if p.cmd == nil {
-		return
-	}
-	select {
-	case <-p.done:
-	default:
-		_ = p.cmd.Process.Signal(syscall.SIGCONT) // in case a failed test has left it suspended
-		_ = p.cmd.Process.Signal(syscall.SIGTERM)
-		select {
-		case <-p.done:
-		case <-time.After(stopTimeout):
-			tb.Errorf("skep %s is still running %s after SIGTERM\n%s", p.Args[0], stopTimeout, p.Tail(4000))
-			_ = p.cmd.Process.Kill()
-			<-p.done
-		}
-	}
-	p.cmd = nil
-	log, err := os.ReadFile(p.Log)
-	if err != nil {
+	if err := p.Terminate(); err != nil {
 		tb.Error(err)
 	}
-	CheckLog(tb, "skep "+p.Args[0], string(log))
+	CheckLog(tb, filepath.Base(p.Log), p.Output())
+}
+
+// Terminate ends the process like a service manager, if it is running.
+func (p *Process) Terminate() error {
+	if !p.IsRunning() {
+		return nil
+	}
+	_ = p.cmd.Process.Signal(syscall.SIGCONT) // in case a failed test has left it suspended
+	_ = p.cmd.Process.Signal(syscall.SIGTERM)
+	select {
+	case <-p.done:
+		return nil
+	case <-time.After(stopTimeout):
+		_ = p.cmd.Process.Kill()
+		<-p.done
+		return fmt.Errorf("%s %s was still running %s after SIGTERM\n%s", p.Exe, p.Args, stopTimeout, p.Tail(4000))
+	}
 }
 
 // InjectedPanic is the value of a panic that a test causes on purpose.
@@ -105,13 +126,19 @@ func CheckLog(tb testing.TB, program, log string) {
 	log = strings.Join(slices.DeleteFunc(strings.Split(log, "\n"), isInjected), "\n")
 	for _, bad := range []string{"DATA RACE", "panic:", "fault in a request", "panic while handling a call", "fatal error:", "the unit refuses"} {
 		if at := strings.Index(log, bad); at >= 0 {
-			tb.Errorf("the log of %s contains %q:\n%s", program, bad, log[at:min(len(log), at+4000)])
+			tb.Errorf("%s contains %q:\n%s", program, bad, log[at:min(len(log), at+4000)])
 		}
 	}
 }
 
+// Output returns the log of all starts.
+func (p *Process) Output() string {
+	text, _ := os.ReadFile(p.Log) // there is no file before the first start
+	return string(text)
+}
+
 // Tail returns the end of the log, up to the given number of bytes.
 func (p *Process) Tail(most int) string {
-	text, _ := os.ReadFile(p.Log)
-	return string(text[max(0, len(text)-most):])
+	text := p.Output()
+	return text[max(0, len(text)-most):]
 }

@@ -67,8 +67,11 @@ func Run(ctx context.Context, env *scenario.Env, interval time.Duration, use fun
 
 // explain adds the ends of the nodes' logs to err, unless that is nil.
 func (s *Shop) explain(err error) error {
+	if err == nil {
+		return nil
+	}
 	for _, n := range s.Nodes {
-		err = n.Skep().Explain(err)
+		err = fmt.Errorf("%w\nthe log of %s ends with:\n%s", err, n.Name, n.Daemon.Tail(4096))
 	}
 	return err
 }
@@ -129,6 +132,8 @@ func (s *Shop) ShutDown(ctx context.Context, n *labswarm.Node) error {
 	if _, err := s.Skep(ctx, n, "drain", "--shutdown"); err != nil {
 		return err
 	}
-	n.Skep().Stop()
+	if err := n.Daemon.Terminate(); err != nil {
+		return err
+	}
 	return errors.Join(s.Lab.Stop(ctx, n.Name), s.Lab.Crash(ctx, n.Name))
 }
