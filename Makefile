@@ -52,12 +52,13 @@ test-unit: build ## only the unit tests, without root or installations; Go repea
 
 # The linters would spend much of their time on garbage collection.
 LINTER_HEAP = GOGC=400 GOMEMLIMIT=3GiB
-check: ## formatting, linters, go mod tidy, generated docs
+check: ## formatting, linters, numbers of versions, go mod tidy, generated docs
 	@unformatted="$$(gofmt -l api bench cmd demo internal packaging test)"; \
 	  if [ -n "$$unformatted" ]; then echo "run gofmt -w on:"; echo "$$unformatted"; exit 1; fi
 	go vet ./...
 	$(LINTER_HEAP) go tool staticcheck ./...
 	$(LINTER_HEAP) scripts/lint.sh
+	go test ./internal/testing/arch -run TestVersions_
 	go mod tidy -diff
 	@go run ./cmd/skep-docs | diff docs/reference/commands.md - || { echo "docs/reference/commands.md is out of date: run make docs"; exit 1; }
 	@go run ./cmd/skep-docs labels | diff docs/reference/labels.md - || { echo "docs/reference/labels.md is out of date: run make docs"; exit 1; }
@@ -154,8 +155,8 @@ check-release: setup-clients ## the release script, the client's code for macOS 
 	go run ./test/typecheck windows/amd64 ./cmd/skep
 	@if [ -x "$(ACTIONLINT)" ]; then "$(ACTIONLINT)" .github/workflows/*; else echo "skipped: actionlint needs micromamba"; fi
 
-released: ## builds the releases from which tests upgrade: the first, the last, and one with a crash
-	@for release in $$(sed -n '1p;$$p' test/upgrade/released.txt) 22edb557; do scripts/released.sh $$release || exit; done
+released: ## builds the releases from which tests upgrade: the previous one, and one with a crash
+	@for release in $$(tail -n 1 test/upgrade/released.txt) 22edb557; do scripts/released.sh $$release || exit; done
 
 durations: ## of the packages and tests of the last run, slowest first
 	@go run ./test/durations bin/test-*.json

@@ -52,12 +52,6 @@ is_skep || fail "the upgrade has given the socket back"
 await runs_service
 [ "$(containers)" = "$before" ] || fail "containers were restarted: $before, then $(containers)"
 
-step "go back to a release without skep socket"
-apt install --yes --allow-downgrades ./earlier.deb
-has_no_trace
-apt install ./next.deb
-/usr/bin/skep socket on
-
 step "remove, and install again"
 apt remove skep
 has_no_trace

@@ -157,13 +157,11 @@ ip -n "$name" link add private up type bridge
 
 mkdir "$work/packages"
 cp "$packages"/skep_*_"$arch.deb" "$packages/skep-image-$arch.tar" "$packages"/skep-*."$(uname -m).rpm" "$here"/test-*.sh "$work/packages"
-# The next release and an earlier one, as far as dpkg knows.
+# The next release, as far as dpkg knows.
 case $parts in *swarm* | *takeover* | *machine*)
 	dpkg-deb -R "$packages"/skep_*_"$arch.deb" "$work/next"
 	sed -i 's/^Version: .*/&.next/' "$work/next/DEBIAN/control"
 	dpkg-deb -Zgzip -z1 -b "$work/next" "$work/packages/next.deb" >/dev/null
-	sed -i 's/^Version: .*/Version: 0.1.0/' "$work/next/DEBIAN/control"
-	dpkg-deb -Zgzip -z1 -b "$work/next" "$work/packages/earlier.deb" >/dev/null
 	;;
 esac
 

@@ -93,26 +93,6 @@ func TestCommands_useTLSIfTheEnvironmentAsksForIt(t *testing.T) {
 	}
 }
 
-func TestNetDoctor_mendsWithPOSTOrOnOlderNodesWithGET(t *testing.T) {
-	for known, want := range map[string][]string{
-		"POST": {"POST /skep/networks?mend=1"},
-		"GET":  {"POST /skep/networks?mend=1", "GET /skep/networks?mend=1"},
-	} {
-		api := newFakeAPI(t, func(w http.ResponseWriter, r *http.Request) {
-			if r.Method != known {
-				http.Error(w, `{"message":"page not found"}`, http.StatusNotFound)
-				return
-			}
-			_, _ = io.WriteString(w, "{}")
-		})
-		api.Start()
-		code, _, errs := skep("net doctor --mend -H " + api.host())
-		if got := api.received(); code != 0 || !slices.Equal(got, want) {
-			t.Errorf("a node that knows %s: status %d, requests %q, %s", known, code, got, errs)
-		}
-	}
-}
-
 func TestNetDoctor_callsNoNetworkOKThatItHasNotCompared(t *testing.T) {
 	api := newFakeAPI(t, func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, `{"NotCompared":true,"Networks":[{"Name":"shop"}],"Problems":["no manager"]}`)

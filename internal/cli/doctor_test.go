@@ -112,7 +112,7 @@ func TestDoctor_printsTheAgeOfSnapshots(t *testing.T) {
 	shop := `"shop":{"Took":17000000000,"Time":"` + time.Now().Add(-5*time.Hour).Format(time.RFC3339) + `"}`
 	snapshots := `{"Snapshots":{"new":{},` + shop + `},"Tests":{` + shop + `},`
 	_, out, _ := runDoctor(t, 200, snapshots+doctorReport("")[1:], "")
-	if !strings.Contains(out, "\n\nSTACK   LAST SNAPSHOT   TESTED\nnew     none            never\nshop    5 hours ago     5 hours ago, took 17s\n") {
+	if !strings.Contains(out, "\n\nSTACK   LAST SNAPSHOT   TESTED\nnew     none            never\nshop    5h ago          5h ago, took 17s\n") {
 		t.Errorf("got\n%s", out)
 	}
 }

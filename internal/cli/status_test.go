@@ -17,9 +17,9 @@ func statusOf(fields string) string {
 
 func TestStatus_fitsInto80Columns(t *testing.T) {
 	useManager(t, map[string]string{"/skep/status": statusOf("")})
-	const want = `STACK   RELEASE   TASKS   HOME   IF ITS HOME DIES         SNAPSHOT
-shop    12        5/5     n1     back in 20s, loses 1s    3h ago, tested 2d ago
-blog    3         2/2     n2     STAYS DOWN: no standby   NONE
+	const want = `STACK   DEPLOY   TASKS   HOME   IF ITS HOME DIES         SNAPSHOT
+shop    12       5/5     n1     back in 20s, loses 1s    3h ago, tested 2d ago
+blog    3        2/2     n2     STAYS DOWN: no standby   NONE
 
 3 of 3 machines. Fullest disk: n2, 71%. Messages: NONE
 `

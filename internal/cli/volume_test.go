@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/skep/skep/internal/deploy/composefile/composetest"
+	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -38,6 +39,7 @@ func inShop(t *testing.T) *fakeAPI {
 	api := useManager(t, map[string]string{
 		"/skep/volumes": shopVolumes, "/services": shopServices, "/info": `{"Swarm":{"LocalNodeState":"active","ControlAvailable":true}}`,
 		"/services/id1": shopDB, "/services/shop_db": shopDB, "/skep/stacks/shop/volumes": `[{"Name":"shop_data","Lost":true}]`,
+		"/version":           `{"Components":[{"Name":"skep","Version":"` + version.Version + `"}]}`,
 		"/snapshots/restore": `{"Done":true,"Plan":["the plan"],"Snapshots":[{"ID":"0123abcd","Stack":"shop"}]}`,
 	})
 	t.Chdir(composetest.Write(t, map[string]string{"compose.yaml": "name: shop\nservices: {db: {image: a}}\nvolumes: {data: }", "a.tar": ""}))

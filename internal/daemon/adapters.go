@@ -24,13 +24,10 @@ import (
 
 type describeFunc = func(context.Context) (*swarmv1.NodeDescription, error)
 
-// plugins returns what the managers need to know of the daemon's components: the labels that they support, a disk
-// that is nearly full or broken, and the published ports that other programs use.
+// plugins returns what the managers need to know of the daemon's components: a disk that is nearly full or broken,
+// the leases, and the published ports that other programs use.
 func (d *nodeDaemon) plugins() []*swarmv1.PluginDescription {
-	all := extension.Capabilities{
-		Publish: true, Compose: true, ReadSocket: true, History: true, OneOffs: true, Held: true, StackData: true, Leases: true,
-		TmpfsOwner: true, PrivateRecords: true, LeaseReports: true, Stop: true,
-	}.Plugins()
+	var all []*swarmv1.PluginDescription
 	if disk := d.diskStatus().Disk; disk != extension.DiskOK {
 		all = append(all, disk.Plugin())
 	}

@@ -353,7 +353,7 @@ func openNetworks(
 
 // engineAPI returns the access that the swarm's managers have to the local engine.
 func (d *nodeDaemon) engineAPI() node.EngineAPI {
-	api := node.EngineAPI{Access: string(d.cfg.EngineAPI), MovesVolumes: d.volumes.CanCopy(), Multiplexes: true}
+	api := node.EngineAPI{Access: string(d.cfg.EngineAPI), MovesVolumes: d.volumes.CanCopy()}
 	if d.cfg.EngineAPI != engineproxy.None {
 		api.Serve = func(ctx context.Context, managers net.Listener) {
 			d.serveManagers(ctx, managers, d.handler.ManagerHandler(d.cfg.EngineAPI))

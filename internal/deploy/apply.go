@@ -181,7 +181,7 @@ func (d *Deployment) removeObjects(ctx context.Context) error {
 		}
 	}
 	if err := prune.run(ctx); err != nil {
-		return fmt.Errorf("the release runs, but the prune is not complete: %w", err)
+		return fmt.Errorf("the stack runs, but the prune is not complete: %w", err)
 	}
 	for _, c := range d.Plan.Contents {
 		if c.Action != plan.Remove {

@@ -142,15 +142,15 @@ func TestCheckBuild_comparesTheIDOfAnImageThatExists(t *testing.T) {
 	}
 }
 
-func TestInTurn_goesOnOnlyIfTheManagerHasNoQueue(t *testing.T) {
-	for status, want := range map[int]bool{403: true, 404: true, 501: true, 503: false} {
+func TestInTurn_deploysNothingWithoutATurn(t *testing.T) {
+	for _, status := range []int{403, 404, 501, 503} {
 		d := deploymentAt(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })
 		called := false
 		err := d.inTurn(t.Context(), func(context.Context) error {
 			called = true
 			return nil
 		})
-		if called != want || (err == nil) != want {
+		if called || err == nil {
 			t.Errorf("with status %d: got %v, and it has deployed: %t", status, err, called)
 		}
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/lists"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -42,8 +41,8 @@ func (in Selection) has(name string) bool {
 // Stop stops services, each before those that it waits for.
 func Stop(ctx context.Context, cfg Config, in Selection) error {
 	return control(ctx, cfg, in, func(ctx context.Context, d *Deployment) error {
-		if !d.canStop() {
-			return errors.New("stopping a service needs skep 0.5.0 or later on all managers; until then, scale it to 0")
+		if !d.state.Skep {
+			return errors.New("stopping a service needs a swarm of skep; in Docker's swarm mode, scale it to 0")
 		}
 		return d.stopServices(ctx, in)
 	})
@@ -161,13 +160,6 @@ func (d *Deployment) checkReplicas(in Selection) error {
 		d.printf("Warning: %v", problem)
 	}
 	return nil
-}
-
-func (d *Deployment) canStop() bool {
-	ignoresLabel := func(n swarm.Node) bool {
-		return n.ManagerStatus != nil && !extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).Stop
-	}
-	return !slices.ContainsFunc(d.state.NodeList, ignoresLabel)
 }
 
 // withDependencies adds the stopped services that the selected ones wait for, directly or not.

@@ -43,7 +43,7 @@ func (d *Deployment) readVolumes(ctx context.Context, s *plan.State) (err error)
 
 // findProject finds out whether the directory of a project is on a node, and which of its files Git tracks.
 func (d *Deployment) findProject(ctx context.Context, s *plan.State) error {
-	if d.project.IsPasted || !s.LikeCompose {
+	if d.project.IsPasted || !s.Skep {
 		return nil
 	}
 	dir := d.project.WorkingDir
@@ -94,7 +94,7 @@ func (d *Deployment) mountedPaths() (paths []string) {
 
 // readHomes asks the managers where the stack's data will be. The plan refuses a user that may not deploy the stack.
 func (d *Deployment) readHomes(ctx context.Context, s *plan.State) (err error) {
-	if s.ChoosesHomes() && (s.User.IsAdmin() || slices.Contains(s.User.Stacks, d.stack.Name)) {
+	if s.Skep && (s.User.IsAdmin() || slices.Contains(s.User.Stacks, d.stack.Name)) {
 		s.Homes, err = d.api.PlanHomes(ctx, d.stack.Name, plan.HomesRequest(d.stack, s))
 	}
 	return err
@@ -154,7 +154,7 @@ func (d *Deployment) upload(ctx context.Context, v plan.Volume) error {
 
 // reportNewData prints the homes that the plan could not name, such as those of the volumes that images declare.
 func (d *Deployment) reportNewData(ctx context.Context) {
-	if !d.state.LikeCompose {
+	if !d.state.Skep {
 		return
 	}
 	now := plan.State{Target: d.state.Target}

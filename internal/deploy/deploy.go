@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/moby/moby/client"
-	"golang.org/x/mod/semver"
 
 	"github.com/skep/skep/internal/deploy/build"
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/docker/apiversion"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 )
@@ -120,9 +120,10 @@ func (d *Deployment) readTarget(ctx context.Context) (target stack.Target, err e
 	}
 	for _, c := range server.Components {
 		if c.Name == "skep" {
-			target.Skep = semver.Compare("v"+c.Version, "v0.2.0") >= 0
-			target.LikeCompose = semver.Compare(semver.MajorMinor("v"+c.Version), "v0.3") >= 0
-			target.OverlapsOnSharedData = semver.Compare(semver.MajorMinor("v"+c.Version), "v0.4") >= 0
+			target.Skep = true
+			if compat.IsTooOld(c.Version) {
+				return target, compat.TooOld(d.api.String())
+			}
 		}
 	}
 	if target.API, err = apiversion.Parse(d.api.ClientVersion()); err != nil {

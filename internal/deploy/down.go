@@ -28,7 +28,7 @@ type Removal struct {
 // secrets and configs, and some volumes. After an error, another call does the rest.
 func Down(ctx context.Context, cfg Config, in Selection, removal Removal) error {
 	return control(ctx, cfg, in, func(ctx context.Context, d *Deployment) error {
-		if d.canStop() { // the order matters to the last requests, and a removal has none
+		if d.state.Skep { // the order matters to the last requests, and a removal has none
 			if err := d.stopServices(ctx, in); err != nil {
 				return err
 			}

@@ -8,17 +8,13 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // createHeld creates the new services with skeplabel.HeldLabel, so that all their names resolve before any task starts.
-// The step of each then removes the label. With an older manager, the steps create the services instead.
+// The step of each then removes the label. In Docker's swarm mode, the steps create the services instead.
 func (r *rollout) createHeld(ctx context.Context) error {
-	ignoresLabel := func(n swarm.Node) bool {
-		return n.ManagerStatus != nil && !extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).Held
-	}
-	if !r.state.Skep || slices.ContainsFunc(r.state.NodeList, ignoresLabel) {
+	if !r.state.Skep {
 		return nil
 	}
 	for _, s := range r.steps {

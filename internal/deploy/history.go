@@ -17,27 +17,19 @@ import (
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
-	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
-// ErrNoHistory is returned for Docker's swarm mode, and for managers of skep before 0.3.0.
-var ErrNoHistory = errors.New("this swarm keeps no history of deploys: that needs skep 0.3.0 or later on all " +
-	"managers. To undo the last update of one service, run docker service rollback SERVICE")
+// ErrNoHistory is returned for Docker's swarm mode.
+var ErrNoHistory = errors.New("this swarm keeps no history of deploys: that needs a swarm of skep. " +
+	"To undo the last update of one service, run docker service rollback SERVICE")
 
 // History returns the last deploys of a stack.
 func History(ctx context.Context, api *skepclient.Client, name string) (history.History, error) {
 	h, err := api.History(ctx, name)
 	if errdefs.IsNotImplemented(err) {
 		return h, ErrNoHistory
-	}
-	// An older manager leaves the routes that it does not know to admins.
-	if errdefs.IsPermissionDenied(err) {
-		user, _ := api.Self(ctx) // without a user, the refusal stands
-		if user != nil && user.Role.Includes(access.Viewer) && user.Sees(map[string]string{stack.Label: name}) {
-			return h, ErrNoHistory
-		}
 	}
 	return h, err
 }

@@ -3,7 +3,6 @@ package deploy
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -15,29 +14,19 @@ import (
 	"github.com/skep/skep/internal/deploy/plan"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/skepclient"
-	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/history"
 )
 
-func TestHistory_tellsAnOlderSwarmFromAForeignStack(t *testing.T) {
-	for _, c := range []struct {
-		status int
-		stack  string
-		isOld  bool
-	}{{404, "shop", true}, {501, "shop", true}, {403, "shop", true}, {403, "bank", false}, {503, "shop", false}} {
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path != access.SelfPath {
-				w.WriteHeader(c.status)
-			}
-			_, _ = io.WriteString(w, `{"Name":"ci","Role":"deployer","Stacks":["shop"]}`)
-		}))
+func TestHistory_tellsDockersSwarmFromARefusal(t *testing.T) {
+	for status, isDocker := range map[int]bool{404: true, 501: true, 403: false, 503: false} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
 		t.Cleanup(server.Close)
 		api, err := client.New(client.WithHost("tcp://"+server.Listener.Addr().String()), client.WithAPIVersion("1.44"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := History(t.Context(), skepclient.New(api), c.stack); err == nil || errors.Is(err, ErrNoHistory) != c.isOld {
-			t.Errorf("%+v: got %v", c, err)
+		if _, err := History(t.Context(), skepclient.New(api), "shop"); err == nil || errors.Is(err, ErrNoHistory) != isDocker {
+			t.Errorf("status %d: got %v", status, err)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func (d *Deployment) findPublished(ctx context.Context, s *plan.State) (err erro
 		byImage[c.Image] = append(byImage[c.Image], c)
 	}
 	for image, users := range byImage {
-		if s.LikeCompose && image != "" && err == nil {
+		if s.Skep && image != "" && err == nil {
 			s.Published[image], err = d.isPublished(ctx, image, users)
 		}
 	}

@@ -26,17 +26,13 @@ const (
 var ErrPlanChanged = errors.New("the stack has changed since the plan was made, so the plan was not applied; deploy again")
 
 // inTurn calls do when the earlier deploys of the stack have ended, and makes later ones wait until it returns. It
-// cancels do if the turn is lost. In a swarm without queues, it calls do at once.
+// cancels do if the turn is lost. In Docker's swarm mode, it calls do at once.
 func (d *Deployment) inTurn(ctx context.Context, do func(context.Context) error) error {
 	if !d.state.Skep {
 		return do(ctx)
 	}
 	name := d.stack.Name
 	ticket, err := d.api.JoinQueue(ctx, name)
-	// An older manager leaves the routes that it does not know to admins.
-	if errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err) {
-		return do(ctx)
-	}
 	if err != nil {
 		return fmt.Errorf("join the queue of deploys: %w", err)
 	}

@@ -165,7 +165,7 @@ func (r *rollout) poll(ctx context.Context) (map[string]progress.Snapshot, error
 	down, paused := map[string]bool{}, map[string]bool{}
 	for _, n := range nodes.Items {
 		down[n.ID] = n.Status.State == swarm.NodeStateDown
-		paused[n.ID] = n.Spec.Availability == swarm.NodeAvailabilityPause
+		paused[n.ID] = n.Spec.Availability == swarm.NodeAvailabilityPause || extension.IsTooOldInAPI(n)
 	}
 	upToDate, byService := map[string]bool{}, map[string][]extension.Task{}
 	for _, t := range current {

@@ -177,7 +177,9 @@ func TestAdvance_stopsNeitherARunningJobNorItsDatabase(t *testing.T) {
 	} {
 		var removed []string
 		d := deploymentAt(t, func(_ http.ResponseWriter, r *http.Request) {
-			removed = append(removed, strings.TrimPrefix(r.URL.Path, "/services/"))
+			if r.Method == http.MethodDelete {
+				removed = append(removed, strings.TrimPrefix(r.URL.Path, "/services/"))
+			}
 		})
 		d.Plan.Services = []*plan.Service{{Name: "db"}, {Name: "migrate", After: []string{"db"}}, {Name: "web"}}
 		forward := d.newRollout()

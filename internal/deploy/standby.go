@@ -20,7 +20,7 @@ const standbyTimeout = 2 * time.Minute
 // It then says what would become of the stack without each machine. The services run by now, so nothing here fails the deploy.
 func (d *Deployment) awaitStandbys(ctx context.Context) {
 	asks := func(s *stack.Service) bool { return s.Spec.Labels[skeplabel.Standby] != "" }
-	if !d.state.LikeCompose || !slices.ContainsFunc(d.stack.Services, asks) {
+	if !d.state.Skep || !slices.ContainsFunc(d.stack.Services, asks) {
 		return
 	}
 	waiting, cancel := context.WithTimeout(ctx, min(standbyTimeout, cmp.Or(d.cfg.Timeout, standbyTimeout)))
@@ -40,7 +40,7 @@ func (d *Deployment) awaitStandbys(ctx context.Context) {
 		}
 	}
 	if last.lacking != "" {
-		d.printf("Warning: the standby of %s does not have this release yet; see skep volume ls", last.lacking)
+		d.printf("Warning: the standby of %s does not have the data of this deploy yet; see skep volume ls", last.lacking)
 	}
 	if last.answer == nil || !last.answer.AsksForFailover {
 		return

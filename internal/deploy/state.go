@@ -77,7 +77,7 @@ func (d *Deployment) readNetworks(ctx context.Context, s *plan.State) error {
 				continue
 			}
 			found, err := d.api.NetworkInspect(ctx, attachment.Target, client.NetworkInspectOptions{Scope: "swarm"})
-			if errdefs.IsNotFound(err) { // it is hidden, unless an older manager has rolled back to a removed one
+			if errdefs.IsNotFound(err) {
 				return fmt.Errorf("service %s is on a network (%s) that was removed, or that your grant lacks: "+
 					"an admin adds it to a grant with skep user add --replace --network",
 					service.Spec.Name, attachment.Target)

@@ -85,6 +85,9 @@ func (r run) restartMembers(ctx context.Context) error {
 	if len(left) == 0 {
 		return nil
 	}
+	if r.hasTooOld() {
+		return r.restartAtOnce(ctx, left)
+	}
 	if err := r.awaitHealth(ctx); err != nil {
 		return fmt.Errorf("skep was not restarted on any machine, because %w", err)
 	}
@@ -99,6 +102,39 @@ func (r run) restartMembers(ctx context.Context) error {
 		if err := r.restart(ctx, step); err != nil {
 			return r.explainStop(ctx, step, left, err)
 		}
+	}
+	return nil
+}
+
+// restartAtOnce upgrades members that do not work with the new version. The swarm cannot be healthy in between, so no
+// restart waits for another one. Containers keep running.
+func (r run) restartAtOnce(ctx context.Context, steps []*Step) error {
+	err := inParallel(steps, func(step *Step) error {
+		if err := r.upgrade(ctx, step); err != nil {
+			return step.Host.blame(err)
+		}
+		return step.Host.blame(step.Host.System.Start(ctx))
+	})
+	if err != nil {
+		return fmt.Errorf("%w\nUntil all machines have the new version, a stack with failover may be cut off from its clients", err)
+	}
+	for _, step := range steps {
+		if err := r.awaitReturn(ctx, step); err != nil {
+			return step.Host.blame(err)
+		}
+	}
+	return nil
+}
+
+// upgrade installs the package if the host needs it, which restarts skep.
+func (r run) upgrade(ctx context.Context, step *Step) error {
+	if !step.NeedsPackage {
+		return nil
+	}
+	r.say(step, "upgrading skep")
+	kind := step.Host.Facts.Kind
+	if err := step.Host.System.InstallSkep(ctx, kind.Format, r.Packages.Files[kind]); err != nil {
+		return fmt.Errorf("the installation has failed:\n%w", err)
 	}
 	return nil
 }
@@ -119,9 +155,8 @@ func restartOrder(step *Step, nodes []swarm.Node) int {
 func (r run) restart(ctx context.Context, step *Step) error {
 	f := step.Host.Facts
 	if step.NeedsPackage {
-		r.say(step, "upgrading skep")
-		if err := step.Host.System.InstallSkep(ctx, f.Kind.Format, r.Packages.Files[f.Kind]); err != nil {
-			return fmt.Errorf("the installation has failed:\n%w", err)
+		if err := r.upgrade(ctx, step); err != nil {
+			return err
 		}
 		if err := r.awaitReturn(ctx, step); err != nil {
 			return err

@@ -20,8 +20,6 @@ import (
 
 const (
 	oldestEngine = "20.10"
-	// oldestUpgrade is the oldest version that needs no steps by hand before its restart.
-	oldestUpgrade packagedir.Version = "0.2.0~0"
 	// These are the bytes that must be free to download and unpack the tools with Docker Engine, and to install anything else.
 	spaceWithEngine    = 1 << 30
 	spaceWithoutEngine = 256 << 20
@@ -122,8 +120,6 @@ func checkStep(step *Step, packages *packagedir.Set, firewall machine.Firewall) 
 	case f.Skep != "" && f.Skep.Compare(packages.Version) > 0:
 		return fmt.Errorf("it has skep %s, and %s has the older %s; use newer packages, or see docs/upgrading.md#going-back",
 			f.Skep, packages.Dir, packages.Version)
-	case step.IsMember && f.Skep.Compare(oldestUpgrade) < 0:
-		return fmt.Errorf("it has skep %s, which must be upgraded by hand; see docs/upgrading.md", f.Skep)
 	case step.NeedsPackage && packages.Files[f.Kind] == "":
 		return fmt.Errorf("it needs a .%s package for the architecture %s, and %s has only %s",
 			f.Kind.Format, f.Kind.Arch, packages.Dir, describeKinds(packages))

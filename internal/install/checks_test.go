@@ -5,21 +5,23 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/skep/skep/internal/lib/version"
 )
 
 // Each case spoils n3, which is to join the swarm of n1 and n2.
 func TestInstall_refusesAMachineBeforeItChangesAny(t *testing.T) {
 	for want, spoil := range map[string]func(*fakeMachine){
-		"need Linux with systemd":          func(m *fakeMachine) { m.facts.HasSystemd = false },
-		"for the architecture riscv64":     func(m *fakeMachine) { m.facts.Kind.Arch = "riscv64" },
-		"the disk of /usr is full":         func(m *fakeMachine) { m.facts.Free = 900 << 20 },
-		"it has Docker Engine 19.03":       func(m *fakeMachine) { m.facts.EngineVersion = "19.03" },
-		"a snap or Podman":                 func(m *fakeMachine) { m.facts.IsDockerForeign = true },
-		"it runs skep manage":              func(m *fakeMachine) { m.facts.RunsManage = true },
-		"skep takeover":                    func(m *fakeMachine) { m.facts.IsInDockerSwarm = true },
-		"its skep is stopped":              func(m *fakeMachine) { m.facts.HasIdentity = true },
-		"its SSH server has the port 2377": func(m *fakeMachine) { m.facts.SSHPort = 2377 },
-		"and packages has the older 0.5.0": func(m *fakeMachine) { m.facts.Skep = "0.6.0~20270105062013.21d07e2c" },
+		"need Linux with systemd":                       func(m *fakeMachine) { m.facts.HasSystemd = false },
+		"for the architecture riscv64":                  func(m *fakeMachine) { m.facts.Kind.Arch = "riscv64" },
+		"the disk of /usr is full":                      func(m *fakeMachine) { m.facts.Free = 900 << 20 },
+		"it has Docker Engine 19.03":                    func(m *fakeMachine) { m.facts.EngineVersion = "19.03" },
+		"a snap or Podman":                              func(m *fakeMachine) { m.facts.IsDockerForeign = true },
+		"it runs skep manage":                           func(m *fakeMachine) { m.facts.RunsManage = true },
+		"skep takeover":                                 func(m *fakeMachine) { m.facts.IsInDockerSwarm = true },
+		"its skep is stopped":                           func(m *fakeMachine) { m.facts.HasIdentity = true },
+		"its SSH server has the port 2377":              func(m *fakeMachine) { m.facts.SSHPort = 2377 },
+		"and packages has the older " + version.Version: func(m *fakeMachine) { m.facts.Skep = "99.0.0~20270105062013.21d07e2c" },
 		"it is in another swarm than root@n1": func(m *fakeMachine) {
 			m.facts.Skep = newVersion
 			m.facts.RunsDaemon = true

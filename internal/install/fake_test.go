@@ -17,12 +17,14 @@ import (
 	"github.com/skep/skep/internal/install/machine"
 	"github.com/skep/skep/internal/install/packagedir"
 	"github.com/skep/skep/internal/install/rootshell"
+	"github.com/skep/skep/internal/lib/compat"
+	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/swarm/model/doctorreport"
 )
 
 const (
-	oldVersion packagedir.Version = "0.4.0"
-	newVersion packagedir.Version = "0.5.0"
+	oldVersion packagedir.Version = compat.Previous
+	newVersion packagedir.Version = version.Version
 	// restartTime is how long skep does not answer after an upgrade.
 	restartTime = 3 * time.Second
 	workerToken = "SWMTKN-1-worker"
@@ -46,6 +48,8 @@ type site struct {
 	changes []string
 	// interruptAt is the number of the change after which the connection is lost, or 0.
 	interruptAt int
+	// mayRestartTogether lets skep be down on several machines at a time.
+	mayRestartTogether bool
 }
 
 // fakeMachine implements System and API.
@@ -254,7 +258,7 @@ func (m *fakeMachine) InstallSkep(_ context.Context, _ packagedir.Format, path s
 			return nil
 		}
 		for _, other := range m.site.machines {
-			if other.facts.HasIdentity && !other.answers() && !m.isCrashing() {
+			if other.facts.HasIdentity && !other.answers() && !m.isCrashing() && !m.site.mayRestartTogether {
 				m.site.t.Errorf("skep restarts on %s while it is down on %s", m.facts.Hostname, other.facts.Hostname)
 			}
 			if other.crashesAsLeader {

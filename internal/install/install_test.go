@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/install/packagedir"
+	"github.com/skep/skep/internal/lib/compat"
 )
 
 // inVirtualTime runs a subtest on a site with some bare machines.
@@ -88,13 +90,42 @@ func TestInstall_upgradesOneMachineAfterTheOtherAndTheLeaderLast(t *testing.T) {
 	}
 }
 
+func TestInstall_upgradesASwarmThatIsTooOldAllAtOnce(t *testing.T) {
+	inVirtualTime(t, "one machine is too old", 3, func(t *testing.T, s *site) {
+		s.mustInstall(oldVersion, "n1 n2 n3")
+		s.machine("n2").facts.Skep = "0.1.0"
+		s.mayRestartTogether = true
+		plan, err := s.plan(newVersion, "n1 n2 n3")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if notes := strings.Join(plan.Notes(), " "); !strings.Contains(notes, "all upgrades run at once") {
+			t.Errorf("the notes are %q", notes)
+		}
+		var mu sync.Mutex
+		var begun []time.Time
+		err = plan.Apply(t.Context(), func(string) {
+			mu.Lock()
+			defer mu.Unlock()
+			begun = append(begun, time.Now())
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(begun) != 3 || !begun[0].Equal(begun[2]) {
+			t.Errorf("the upgrades began at %v, want three at once", begun)
+		}
+		wantComplete(t, s, newVersion, "n1 n2 n3", "n1=manager n2=manager n3=manager")
+	})
+}
+
 func TestInstall_stopsAtTheFirstMachineThatDoesNotComeBack(t *testing.T) {
 	for name, worksFor := range map[string]time.Duration{"at once": time.Nanosecond, "after its start": restartTime + 2*time.Second} {
 		inVirtualTime(t, name, 3, func(t *testing.T, s *site) {
 			s.mustInstall(oldVersion, "n1 n2 n3")
 			s.machine("n2").failsAfter = worksFor
 			err := s.install(newVersion, "n1 n2 n3")
-			wantError(t, err, "n2 has not come back healthy", "To return to skep 0.4.0", "skep on n1 and n3 was left as it is")
+			wantError(t, err, "n2 has not come back healthy", "To return to skep "+compat.Previous, "skep on n1 and n3 was left as it is")
 			if got := s.changed("package"); got != "n2" {
 				t.Errorf("%s were upgraded, want only n2", got)
 			}

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/install/machine"
 	"github.com/skep/skep/internal/install/packagedir"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/lib/words"
 )
 
@@ -121,6 +123,14 @@ func (step *Step) restarts() bool {
 	return step.IsMember && (step.NeedsPackage || !step.Host.Facts.IsSocketOn)
 }
 
+// hasTooOld reports whether a member runs a version that the new one does not work with.
+func (p *Plan) hasTooOld() bool {
+	return slices.ContainsFunc(p.Steps, func(step *Step) bool {
+		version, _, _ := strings.Cut(string(step.Host.Facts.Skep), "~") // the package of a commit has a suffix
+		return step.IsMember && compat.IsTooOld(version)
+	})
+}
+
 // Role describes the host after the run.
 func (step *Step) Role() string {
 	role := "worker"
@@ -193,9 +203,12 @@ func (p *Plan) Notes() []string {
 	if len(p.Steps) > 1 && has(func(step *Step) bool { return step.Firewall != nil }) {
 		notes = append(notes, "Keep these addresses fixed. If one changes, the others shut it out until you repeat this command.")
 	}
-	if has((*Step).restarts) {
-		notes = append(notes, "skep restarts on one machine after the other, the leader last, and containers keep running. "+
-			"First read the steps for this release in docs/upgrading.md.")
+	const readSteps = "First read what you must do in CHANGELOG.md."
+	if p.hasTooOld() {
+		notes = append(notes, "A machine has a skep older than "+compat.Previous+", so all upgrades run at once. Containers keep "+
+			"running, but a stack with failover may be cut off until all have ended. "+readSteps)
+	} else if has((*Step).restarts) {
+		notes = append(notes, "skep restarts on one machine after the other, the leader last, and containers keep running. "+readSteps)
 	}
 	if p.hasAutolock && has(func(step *Step) bool { return step.restarts() && step.WasManager }) {
 		notes = append(notes, "The swarm has autolock, so have its key at hand: a manager that restarts needs docker swarm unlock.")

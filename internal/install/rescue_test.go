@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/skep/skep/internal/lib/compat"
+	"github.com/skep/skep/internal/lib/version"
 )
 
 func (s *site) crash(names string) {
@@ -60,8 +63,8 @@ func TestInstall_replacesACrashingSkepOnlyByANewerOne(t *testing.T) {
 	inVirtualTime(t, "one machine", 1, func(t *testing.T, s *site) {
 		s.mustInstall(newVersion, "n1")
 		s.crash("n1")
-		wantError(t, s.install(newVersion, "n1"), "skep 0.5.0 does not stay up", "newer packages")
-		wantError(t, s.install(oldVersion, "n1"), "has the older 0.4.0")
+		wantError(t, s.install(newVersion, "n1"), "skep "+version.Version+" does not stay up", "newer packages")
+		wantError(t, s.install(oldVersion, "n1"), "has the older "+compat.Previous)
 		if len(s.changes) > 0 {
 			t.Errorf("the changes are %q", s.changes)
 		}

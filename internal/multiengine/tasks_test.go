@@ -38,9 +38,9 @@ func addTask(e *enginetest.Engine, id string) string {
 	return e.AddContainer(enginetest.Container{Name: "web.1." + id, Labels: labelsOfTask(id), Running: true})
 }
 
-// withTasks runs a test in virtual time: with nodes that leave tasks out, and with older ones that do not.
+// withTasks runs a test in virtual time: with nodes that leave tasks out, and with plain engines, which do not.
 func withTasks(t *testing.T, test func(*testing.T, taskSwarm)) {
-	for name, filters := range map[string]bool{"new nodes": true, "old nodes": false} {
+	for name, filters := range map[string]bool{"skep": true, "plain engines": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				nodes := enginetest.StartMany(t, 2)

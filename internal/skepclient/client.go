@@ -3,12 +3,13 @@
 //
 // Each route has a method. Its path and its wire types are those that the server uses. If the server refuses a request,
 // the error has the server's message and the errdefs kind of its status. If the server lacks the route, the error
-// is [ErrTooOld].
+// is [ErrNoRoute]. If its skep is too old, the error is a compat.ErrTooOld, and nothing was changed.
 package skepclient
 
 import (
 	"cmp"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/client"
@@ -29,6 +30,8 @@ type Client struct {
 	// Reads share connections. Any other request gets a new connection, because it could not be repeated if the server
 	// had just closed an idle one.
 	shared, single, lasting *http.Transport
+	// isChecked is set once a response has shown that the server is not too old.
+	isChecked atomic.Bool
 }
 
 // Connect returns a client of an endpoint. The first request opens a connection.

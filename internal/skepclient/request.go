@@ -18,6 +18,7 @@ import (
 
 	"github.com/skep/skep/internal/docker/dockerhost"
 	"github.com/skep/skep/internal/docker/engine"
+	"github.com/skep/skep/internal/lib/compat"
 )
 
 const (
@@ -27,13 +28,13 @@ const (
 	maxResponse    = 256 << 20 // bytes of JSON
 )
 
-// ErrTooOld is returned if the server lacks a route. Its kind is errdefs.ErrNotImplemented.
-var ErrTooOld = errdefs.ErrNotImplemented.WithMessage("not a swarm manager of skep, or too old for this request")
+// ErrNoRoute is returned if the server lacks a route. Its kind is errdefs.ErrNotImplemented.
+var ErrNoRoute = errdefs.ErrNotImplemented.WithMessage("not a swarm manager of skep")
 
 // IsFinal reports whether a request would fail again after an election or a restart of the manager.
 func IsFinal(err error) bool {
 	refusal, isRefused := errors.AsType[*engine.StatusError](err)
-	return errdefs.IsNotImplemented(err) || isRefused && refusal.Status < http.StatusInternalServerError
+	return errdefs.IsNotImplemented(err) || errors.Is(err, compat.ErrTooOld) || isRefused && refusal.Status < http.StatusInternalServerError
 }
 
 // request is a request for one of skep's routes.
@@ -128,6 +129,9 @@ func decode[T any](resp response, err error) (result T, _ error) {
 
 // send returns the response to a request if it has succeeded.
 func (c *Client) send(ctx context.Context, transport *http.Transport, r request) (response, error) {
+	if err := c.checkBefore(ctx, r); err != nil {
+		return response{}, err
+	}
 	encoded, err := r.encode(ctx, c.Endpoint)
 	if err != nil {
 		return response{}, err
@@ -141,16 +145,20 @@ func (c *Client) send(ctx context.Context, transport *http.Transport, r request)
 		}
 		return response{}, fmt.Errorf("%s does not answer: %w", c, err)
 	}
+	if err := c.checkVersion(resp.Header); err != nil {
+		_ = resp.Body.Close() // nothing was read
+		return response{}, err
+	}
 	if resp.StatusCode < http.StatusMultipleChoices {
 		return response{resp.Body, resp.Header, resp.Trailer}, nil
 	}
 	defer resp.Body.Close()
 	err = engine.ReadError(resp)
-	// Only this text tells an unknown route from an unknown object, with Docker and with all releases of skep. Proxies
-	// and other servers do not answer in JSON.
+	// Only this text tells an unknown route from an unknown object, with Docker and with skep. Proxies and other
+	// servers do not answer in JSON.
 	isJSON := strings.HasPrefix(resp.Header.Get("Content-Type"), "application/json")
 	if errdefs.IsNotFound(err) && (!isJSON || err.Error() == "page not found") {
-		err = fmt.Errorf("%s is %w: upgrade it, or set --host to another address", c, ErrTooOld)
+		err = fmt.Errorf("%s is %w: set --host to another address", c, ErrNoRoute)
 	}
 	return response{}, err
 }

@@ -52,8 +52,8 @@ func TestRefusals_areTheSameForAllRequests(t *testing.T) {
 		kind       error
 		isFinal    bool
 	}{
-		{404, `{"message":"page not found"}`, "too old", skepclient.ErrTooOld, true},
-		{404, "<h1>Not Found</h1>", "too old", skepclient.ErrTooOld, true},
+		{404, `{"message":"page not found"}`, "not a swarm manager of skep", skepclient.ErrNoRoute, true},
+		{404, "<h1>Not Found</h1>", "not a swarm manager of skep", skepclient.ErrNoRoute, true},
 		{404, `{"message":"no volume db"}`, "no volume db", errdefs.ErrNotFound, true},
 		{403, `{"message":"ask an admin"}`, "ask an admin", errdefs.ErrPermissionDenied, true},
 		{503, `{"message":"no leader"}`, "no leader", errdefs.ErrUnavailable, false},

@@ -78,11 +78,7 @@ func (c *Client) NetworkReport(ctx context.Context, node string, mend bool) (net
 		query.Set("node", node)
 	}
 	if mend {
-		query.Set("mend", "1")
-		// Earlier releases lack the POST, and mend with the GET.
-		if report, err := call[netreport.Report](ctx, c, post(netreport.Path, query, nil)); !errors.Is(err, ErrTooOld) {
-			return report, err
-		}
+		return call[netreport.Report](ctx, c, post(netreport.Path, query, nil))
 	}
 	return call[netreport.Report](ctx, c, get(netreport.Path, query))
 }

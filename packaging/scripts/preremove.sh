@@ -14,10 +14,6 @@ give_socket_back() {
 	[ -L /run/docker.sock ] || rm -f /run/docker-engine.sock
 }
 
-# Earlier releases would take their own socket for the engine's.
-if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.2.0~; then
-	give_socket_back
-fi
 # dpkg says "remove", rpm says how many versions are left.
 case "$1" in remove | 0) ;; *) exit 0 ;; esac
 give_socket_back

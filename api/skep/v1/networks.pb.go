@@ -114,10 +114,9 @@ type FollowRequest struct {
 	// By the ID of the network: what the node knows in the first request, later what its
 	// kernel and its name service have taken.
 	Versions map[string]uint64 `protobuf:"bytes,2,rep,name=versions,proto3" json:"versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// In the first request: the node obeys keepalive_ms. Earlier releases do not set the field.
-	Patient bool `protobuf:"varint,3,opt,name=patient,proto3" json:"patient,omitempty"`
-	// In the first request: the node understands changed_members, ingress_hosts and Member.place. Earlier releases do
-	// not set the field, and their managers ignore it.
+	// The first request sets patient and compact: the node obeys keepalive_ms, and understands changed_members,
+	// ingress_hosts and Member.place. A node that does not is too old, and is refused.
+	Patient       bool `protobuf:"varint,3,opt,name=patient,proto3" json:"patient,omitempty"`
 	Compact       bool `protobuf:"varint,5,opt,name=compact,proto3" json:"compact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -190,7 +189,7 @@ type FollowResponse struct {
 	Left []string `protobuf:"bytes,3,rep,name=left,proto3" json:"left,omitempty"`
 	// The longest time until the next answer, if that is more than a second.
 	KeepaliveMs uint32 `protobuf:"varint,4,opt,name=keepalive_ms,json=keepaliveMs,proto3" json:"keepalive_ms,omitempty"`
-	// The next response continues this one. Earlier releases do not set it.
+	// The next response continues this one.
 	More          bool `protobuf:"varint,6,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -392,7 +391,7 @@ type NetworkSettings struct {
 	Subnets  []string               `protobuf:"bytes,4,rep,name=subnets,proto3" json:"subnets,omitempty"`
 	Vni      uint32                 `protobuf:"varint,5,opt,name=vni,proto3" json:"vni,omitempty"`
 	Options  map[string]string      `protobuf:"bytes,6,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Empty for a network without a stack. Earlier managers do not set the field.
+	// Empty for a network without a stack.
 	Stack         string `protobuf:"bytes,7,opt,name=stack,proto3" json:"stack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -478,7 +477,7 @@ func (x *NetworkSettings) GetStack() string {
 }
 
 // Member is a task, or a container that was put onto the network by hand. The ingress network has no starting
-// tasks, except from managers of earlier releases.
+// tasks.
 type Member struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -496,7 +495,7 @@ type Member struct {
 	Closed bool `protobuf:"varint,9,opt,name=closed,proto3" json:"closed,omitempty"`
 	// With PRESENT: its node is down, so connections to it are ended.
 	Lost bool `protobuf:"varint,10,opt,name=lost,proto3" json:"lost,omitempty"`
-	// The stack of a task, for the time in which it outlives its service. Earlier managers do not set the field.
+	// The stack of a task, for the time in which it outlives its service.
 	Stack string `protobuf:"bytes,11,opt,name=stack,proto3" json:"stack,omitempty"`
 	// For this task, the names of its service mean its own addresses, not the virtual ones.
 	ResolvesToSelf bool `protobuf:"varint,12,opt,name=resolves_to_self,json=resolvesToSelf,proto3" json:"resolves_to_self,omitempty"`
@@ -504,7 +503,7 @@ type Member struct {
 	// task of the same service. The name is SERVICE.PLACE.ID.
 	Place string `protobuf:"bytes,13,opt,name=place,proto3" json:"place,omitempty"`
 	// With lost: the task has not been given up, and may still run. It keeps its connections, and gets new ones, as
-	// long as no other task of its service is READY. Earlier releases ignore the field.
+	// long as no other task of its service is READY.
 	Silent        bool `protobuf:"varint,14,opt,name=silent,proto3" json:"silent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -650,14 +649,13 @@ type Balanced struct {
 	Ports []*Published `protobuf:"bytes,5,rep,name=ports,proto3" json:"ports,omitempty"`
 	// The service's label skep.ingress.
 	Way string `protobuf:"bytes,6,opt,name=way,proto3" json:"way,omitempty"`
-	// The service's label skep.drain, or "" without it. Earlier managers do not set the field.
+	// The service's label skep.drain, or "" without it.
 	Drain *string `protobuf:"bytes,7,opt,name=drain,proto3,oneof" json:"drain,omitempty"`
 	// A proxy polls for the addresses of its tasks, and uses each one until the next poll.
 	Polled bool `protobuf:"varint,8,opt,name=polled,proto3" json:"polled,omitempty"`
-	// Like ports, for those that the label skep.publish names. Earlier releases ignore the field, and so
-	// keep these ports closed.
+	// Like ports, for those that the label skep.publish names.
 	BoundPorts []*Published `protobuf:"bytes,9,rep,name=bound_ports,json=boundPorts,proto3" json:"bound_ports,omitempty"`
-	// The next three fields decide between services with the same name. Earlier managers do not set them.
+	// The next three fields decide between services with the same name.
 	Stack string `protobuf:"bytes,10,opt,name=stack,proto3" json:"stack,omitempty"`
 	// When the service was created, in nanoseconds of Unix time.
 	Created int64 `protobuf:"varint,11,opt,name=created,proto3" json:"created,omitempty"`
@@ -863,7 +861,7 @@ type Host struct {
 	Key []byte `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
 	// The key that it will have next, or had before: it may send with either.
 	OtherKey []byte `protobuf:"bytes,6,opt,name=other_key,json=otherKey,proto3" json:"other_key,omitempty"`
-	// Set if the node answers probes of its paths, and is not down. Earlier managers do not set the field.
+	// Set if the node answers probes of its paths, and is not down.
 	AnswersProbes bool `protobuf:"varint,7,opt,name=answers_probes,json=answersProbes,proto3" json:"answers_probes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

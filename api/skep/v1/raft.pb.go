@@ -113,7 +113,7 @@ type MessageBatch struct {
 	Addr string `protobuf:"bytes,3,opt,name=addr,proto3" json:"addr,omitempty"`
 	// Each a raftpb.Message, in the order in which they were sent.
 	Messages [][]byte `protobuf:"bytes,4,rep,name=messages,proto3" json:"messages,omitempty"`
-	// The sender needs no acknowledgment. Older releases send one nevertheless.
+	// The sender needs no acknowledgment.
 	NoAck         bool `protobuf:"varint,5,opt,name=no_ack,json=noAck,proto3" json:"no_ack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

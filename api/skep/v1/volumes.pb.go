@@ -1286,11 +1286,10 @@ const file_api_skep_v1_volumes_proto_rawDesc = "" +
 	"\x06GiveUp\x12\x1c.skep.v1.GiveUpVolumeRequest\x1a\x1d.skep.v1.GiveUpVolumeResponse\x12?\n" +
 	"\bFailOver\x12\x18.skep.v1.FailOverRequest\x1a\x19.skep.v1.FailOverResponse\x12?\n" +
 	"\bHandOver\x12\x18.skep.v1.HandOverRequest\x1a\x19.skep.v1.HandOverResponse\x12H\n" +
-	"\aRemoved\x12\x1d.skep.v1.VolumeRemovedRequest\x1a\x1e.skep.v1.VolumeRemovedResponse2\x96\x02\n" +
+	"\aRemoved\x12\x1d.skep.v1.VolumeRemovedRequest\x1a\x1e.skep.v1.VolumeRemovedResponse2\xdb\x01\n" +
 	"\vNodeVolumes\x12A\n" +
 	"\x05Check\x12\x1a.skep.v1.NodeVolumeRequest\x1a\x1c.skep.v1.CheckVolumeResponse\x12I\n" +
-	"\aRemoved\x12\x1a.skep.v1.NodeVolumeRequest\x1a\".skep.v1.NodeVolumeRemovedResponse\x129\n" +
-	"\x06Leases\x12\x16.skep.v1.LeasesRequest\x1a\x17.skep.v1.LeasesResponse\x12>\n" +
+	"\aRemoved\x12\x1a.skep.v1.NodeVolumeRequest\x1a\".skep.v1.NodeVolumeRemovedResponse\x12>\n" +
 	"\vRenewLeases\x12\x16.skep.v1.LeasesRequest\x1a\x17.skep.v1.LeasesResponseB)Z'github.com/skep/skep/api/skep/v1;skepv1b\x06proto3"
 
 var (
@@ -1346,22 +1345,20 @@ var file_api_skep_v1_volumes_proto_depIdxs = []int32{
 	13, // 10: skep.v1.Volumes.Removed:input_type -> skep.v1.VolumeRemovedRequest
 	18, // 11: skep.v1.NodeVolumes.Check:input_type -> skep.v1.NodeVolumeRequest
 	18, // 12: skep.v1.NodeVolumes.Removed:input_type -> skep.v1.NodeVolumeRequest
-	15, // 13: skep.v1.NodeVolumes.Leases:input_type -> skep.v1.LeasesRequest
-	15, // 14: skep.v1.NodeVolumes.RenewLeases:input_type -> skep.v1.LeasesRequest
-	2,  // 15: skep.v1.Volumes.List:output_type -> skep.v1.ListVolumesResponse
-	4,  // 16: skep.v1.Volumes.Move:output_type -> skep.v1.MoveVolumeResponse
-	6,  // 17: skep.v1.Volumes.CancelMove:output_type -> skep.v1.CancelMoveResponse
-	8,  // 18: skep.v1.Volumes.Use:output_type -> skep.v1.UseVolumeResponse
-	12, // 19: skep.v1.Volumes.GiveUp:output_type -> skep.v1.GiveUpVolumeResponse
-	22, // 20: skep.v1.Volumes.FailOver:output_type -> skep.v1.FailOverResponse
-	10, // 21: skep.v1.Volumes.HandOver:output_type -> skep.v1.HandOverResponse
-	14, // 22: skep.v1.Volumes.Removed:output_type -> skep.v1.VolumeRemovedResponse
-	19, // 23: skep.v1.NodeVolumes.Check:output_type -> skep.v1.CheckVolumeResponse
-	20, // 24: skep.v1.NodeVolumes.Removed:output_type -> skep.v1.NodeVolumeRemovedResponse
-	16, // 25: skep.v1.NodeVolumes.Leases:output_type -> skep.v1.LeasesResponse
-	16, // 26: skep.v1.NodeVolumes.RenewLeases:output_type -> skep.v1.LeasesResponse
-	15, // [15:27] is the sub-list for method output_type
-	3,  // [3:15] is the sub-list for method input_type
+	15, // 13: skep.v1.NodeVolumes.RenewLeases:input_type -> skep.v1.LeasesRequest
+	2,  // 14: skep.v1.Volumes.List:output_type -> skep.v1.ListVolumesResponse
+	4,  // 15: skep.v1.Volumes.Move:output_type -> skep.v1.MoveVolumeResponse
+	6,  // 16: skep.v1.Volumes.CancelMove:output_type -> skep.v1.CancelMoveResponse
+	8,  // 17: skep.v1.Volumes.Use:output_type -> skep.v1.UseVolumeResponse
+	12, // 18: skep.v1.Volumes.GiveUp:output_type -> skep.v1.GiveUpVolumeResponse
+	22, // 19: skep.v1.Volumes.FailOver:output_type -> skep.v1.FailOverResponse
+	10, // 20: skep.v1.Volumes.HandOver:output_type -> skep.v1.HandOverResponse
+	14, // 21: skep.v1.Volumes.Removed:output_type -> skep.v1.VolumeRemovedResponse
+	19, // 22: skep.v1.NodeVolumes.Check:output_type -> skep.v1.CheckVolumeResponse
+	20, // 23: skep.v1.NodeVolumes.Removed:output_type -> skep.v1.NodeVolumeRemovedResponse
+	16, // 24: skep.v1.NodeVolumes.RenewLeases:output_type -> skep.v1.LeasesResponse
+	14, // [14:25] is the sub-list for method output_type
+	3,  // [3:14] is the sub-list for method input_type
 	3,  // [3:3] is the sub-list for extension type_name
 	3,  // [3:3] is the sub-list for extension extendee
 	0,  // [0:3] is the sub-list for field type_name

@@ -413,7 +413,6 @@ var Volumes_ServiceDesc = grpc.ServiceDesc{
 const (
 	NodeVolumes_Check_FullMethodName       = "/skep.v1.NodeVolumes/Check"
 	NodeVolumes_Removed_FullMethodName     = "/skep.v1.NodeVolumes/Removed"
-	NodeVolumes_Leases_FullMethodName      = "/skep.v1.NodeVolumes/Leases"
 	NodeVolumes_RenewLeases_FullMethodName = "/skep.v1.NodeVolumes/RenewLeases"
 )
 
@@ -427,10 +426,8 @@ type NodeVolumesClient interface {
 	Check(ctx context.Context, in *NodeVolumeRequest, opts ...grpc.CallOption) (*CheckVolumeResponse, error)
 	// Removed records that a user has removed the volume.
 	Removed(ctx context.Context, in *NodeVolumeRequest, opts ...grpc.CallOption) (*NodeVolumeRemovedResponse, error)
-	// Leases answers from a state that the leader has just confirmed. That renews the valid leases of the caller.
-	// It renews no lease with a length of its own.
-	Leases(ctx context.Context, in *LeasesRequest, opts ...grpc.CallOption) (*LeasesResponse, error)
-	// RenewLeases is Leases for all lengths. Only the leader answers it, and notes the time. Releases before 0.5.0 lack it.
+	// RenewLeases answers from a state that the leader has just confirmed. That renews the valid leases of the caller.
+	// Only the leader answers it, and notes the time.
 	RenewLeases(ctx context.Context, in *LeasesRequest, opts ...grpc.CallOption) (*LeasesResponse, error)
 }
 
@@ -462,16 +459,6 @@ func (c *nodeVolumesClient) Removed(ctx context.Context, in *NodeVolumeRequest, 
 	return out, nil
 }
 
-func (c *nodeVolumesClient) Leases(ctx context.Context, in *LeasesRequest, opts ...grpc.CallOption) (*LeasesResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(LeasesResponse)
-	err := c.cc.Invoke(ctx, NodeVolumes_Leases_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 func (c *nodeVolumesClient) RenewLeases(ctx context.Context, in *LeasesRequest, opts ...grpc.CallOption) (*LeasesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LeasesResponse)
@@ -492,10 +479,8 @@ type NodeVolumesServer interface {
 	Check(context.Context, *NodeVolumeRequest) (*CheckVolumeResponse, error)
 	// Removed records that a user has removed the volume.
 	Removed(context.Context, *NodeVolumeRequest) (*NodeVolumeRemovedResponse, error)
-	// Leases answers from a state that the leader has just confirmed. That renews the valid leases of the caller.
-	// It renews no lease with a length of its own.
-	Leases(context.Context, *LeasesRequest) (*LeasesResponse, error)
-	// RenewLeases is Leases for all lengths. Only the leader answers it, and notes the time. Releases before 0.5.0 lack it.
+	// RenewLeases answers from a state that the leader has just confirmed. That renews the valid leases of the caller.
+	// Only the leader answers it, and notes the time.
 	RenewLeases(context.Context, *LeasesRequest) (*LeasesResponse, error)
 	mustEmbedUnimplementedNodeVolumesServer()
 }
@@ -512,9 +497,6 @@ func (UnimplementedNodeVolumesServer) Check(context.Context, *NodeVolumeRequest)
 }
 func (UnimplementedNodeVolumesServer) Removed(context.Context, *NodeVolumeRequest) (*NodeVolumeRemovedResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Removed not implemented")
-}
-func (UnimplementedNodeVolumesServer) Leases(context.Context, *LeasesRequest) (*LeasesResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Leases not implemented")
 }
 func (UnimplementedNodeVolumesServer) RenewLeases(context.Context, *LeasesRequest) (*LeasesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RenewLeases not implemented")
@@ -576,24 +558,6 @@ func _NodeVolumes_Removed_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
-func _NodeVolumes_Leases_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(LeasesRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(NodeVolumesServer).Leases(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: NodeVolumes_Leases_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(NodeVolumesServer).Leases(ctx, req.(*LeasesRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 func _NodeVolumes_RenewLeases_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LeasesRequest)
 	if err := dec(in); err != nil {
@@ -626,10 +590,6 @@ var NodeVolumes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Removed",
 			Handler:    _NodeVolumes_Removed_Handler,
-		},
-		{
-			MethodName: "Leases",
-			Handler:    _NodeVolumes_Leases_Handler,
 		},
 		{
 			MethodName: "RenewLeases",

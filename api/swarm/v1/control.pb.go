@@ -1183,7 +1183,7 @@ func (x *ListServicesRequest) GetWithStatuses() bool {
 type ListServicesResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Services []*Service             `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
-	// Only skep has this field. Older releases leave it empty.
+	// Only skep has this field.
 	Statuses      []*ListServiceStatusesResponse_ServiceStatus `protobuf:"bytes,1000,rep,name=statuses,proto3" json:"statuses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1845,8 +1845,7 @@ type ContainerSpec_PullOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in the header X-Registry-Auth.
 	RegistryAuth string `protobuf:"bytes,64,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
-	// Only skep has this field. Older releases ignore all of PullOptions when they compare a
-	// running task with its service.
+	// Only skep has this field.
 	Resolved      *ResolvedImage `protobuf:"bytes,1000,opt,name=resolved,proto3" json:"resolved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
@@ -126,11 +125,8 @@ func (t Target) tryTasks(ctx context.Context, try func(context.Context, extensio
 	var first error
 	for _, task := range candidates(tasks) {
 		err := try(ctx, task)
-		switch {
-		case err == nil:
+		if err == nil {
 			return nil
-		case errdefs.IsNotImplemented(err):
-			err = fmt.Errorf("%w; skep on the task's node may need an upgrade too", err)
 		}
 		first = cmp.Or(first, err)
 	}

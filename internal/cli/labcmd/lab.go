@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"regexp"
-	"strings"
 
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
@@ -15,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/lab"
+	"github.com/skep/skep/internal/lib/words"
 )
 
 // Command returns skep lab with its subcommands.
@@ -315,7 +314,7 @@ func printUsage(cmd *cobra.Command, l *lab.Lab) error {
 	skep := "skep lab"
 	for _, name := range []string{"name", "dir"} {
 		if f := cmd.Flag(name); f.Changed {
-			skep += " --" + name + " " + shellQuote(f.Value.String())
+			skep += " --" + name + " " + words.Quote(f.Value.String())
 		}
 	}
 	first := l.Machines()[0]
@@ -329,14 +328,5 @@ remove the lab:  %[1]s down
 }
 
 func printExport(out io.Writer, name, value string) {
-	fmt.Fprintf(out, "export %s=%s\n", name, shellQuote(value))
-}
-
-var shellSafe = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)
-
-func shellQuote(s string) string {
-	if shellSafe.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	fmt.Fprintf(out, "export %s=%s\n", name, words.Quote(value))
 }

@@ -13,12 +13,13 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
 	"github.com/skep/skep/internal/cli/screen"
 	"github.com/skep/skep/internal/cli/statustext"
+	"github.com/skep/skep/internal/lib/compat"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/doctorreport"
 	"github.com/skep/skep/internal/swarm/model/finding"
@@ -77,9 +78,12 @@ func examine(ctx context.Context, daemon *skepclient.Client) doctorreport.Report
 	switch {
 	case err == nil:
 		return report
-	case errors.Is(err, skepclient.ErrTooOld), errdefs.IsNotFound(err):
-		cause = fmt.Sprintf("The API at %s is not that of skep daemon, or of an earlier release.", daemon)
-		remedy = "Set --host to the address of skep daemon, or upgrade it."
+	case errors.Is(err, skepclient.ErrNoRoute), errdefs.IsNotFound(err):
+		cause = fmt.Sprintf("The API at %s is not that of skep daemon.", daemon)
+		remedy = "Set --host to the address of skep daemon."
+	case errors.Is(err, compat.ErrTooOld):
+		cause = fmt.Sprintf("skep at %s is older than %s.", daemon, compat.Previous)
+		remedy = "Please " + compat.Remedy + "."
 	case errdefs.IsPermissionDenied(err):
 		remedy = "Nothing was examined: run skep doctor as an admin."
 	}
@@ -152,7 +156,7 @@ func addSnapshots(table *screen.Table, r doctorreport.Report) {
 	for _, stack := range slices.Sorted(maps.Keys(r.Snapshots)) {
 		age := "none"
 		if last := r.Snapshots[stack].Time; !last.IsZero() {
-			age = strings.ToLower(units.HumanDuration(time.Since(last))) + " ago"
+			age = words.Age(time.Since(last)) + " ago"
 		}
 		gaps := r.Snapshots[stack].Gaps
 		if slices.ContainsFunc(gaps, func(g snapshot.Gap) bool { return g.IsSaved }) {
@@ -172,5 +176,5 @@ func describeTest(test snapshot.Status) string {
 	case test.Time.IsZero():
 		return "never"
 	}
-	return fmt.Sprintf("%s ago, took %s", strings.ToLower(units.HumanDuration(time.Since(test.Time))), test.Took)
+	return fmt.Sprintf("%s ago, took %s", words.Age(time.Since(test.Time)), test.Took)
 }

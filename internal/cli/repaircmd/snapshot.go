@@ -2,7 +2,6 @@ package repaircmd
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -139,10 +138,6 @@ func (f *snapshotSetupFlags) run(cmd *cobra.Command, api *skepclient.Client, arg
 		return err
 	}
 	printSettings(out, now)
-	lacksTest := request.Test != "" && request.Test != snapshot.TestOff && now.Test == ""
-	if lacksTest || request.LimitUpload != nil && *request.LimitUpload != now.LimitUpload {
-		return errors.New("--test and --limit-upload need skep 0.5.0 or later on the managers")
-	}
 	if request.Repository == nil {
 		return nil
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -78,9 +77,6 @@ func (f *snapshotRestoreFlags) run(cmd *cobra.Command, api *skepclient.Client, a
 	planned, err := api.PostSnapshots(cmd.Context(), snapshot.RestorePath, dryRun, out.ShowEvent)
 	if err != nil {
 		return err
-	}
-	if slices.ContainsFunc(planned.Snapshots, func(s snapshot.Summary) bool { return !strings.HasPrefix(s.Swarm, f.request.Swarm) }) {
-		return errors.New("--swarm needs skep 0.5.0 or later on the manager; give the IDs of the snapshots instead")
 	}
 	for _, line := range planned.Plan {
 		fmt.Fprintln(cmd.OutOrStdout(), words.Printable(line))

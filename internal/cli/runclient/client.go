@@ -2,7 +2,6 @@
 package runclient
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,7 +86,7 @@ func (c *Client) follow(ctx context.Context, events <-chan oneoff.Event, tty boo
 		return 0, err
 	}
 	if code, err = c.awaitEnd(ctx, events, s); err != nil {
-		err = fmt.Errorf("task %s on %s: %w", event.Name, cmp.Or(event.Node, "its node"), err) // older managers name none
+		err = fmt.Errorf("task %s on %s: %w", event.Name, event.Node, err)
 	}
 	return code, err
 }

@@ -8,8 +8,8 @@ import (
 	"os"
 	"regexp"
 	"strings"
-	"unicode/utf8"
 
+	"github.com/charmbracelet/x/ansi"
 	"golang.org/x/term"
 )
 
@@ -76,33 +76,30 @@ func (s Screen) Paint(color Color, text string) string {
 func (s Screen) Paragraph(prefix, text string) {
 	lines := []string{text}
 	if s.Width > 0 {
-		lines = Wrap(s.withDockerFlags(text), s.Width-widthOf(prefix))
+		lines = Wrap(s.withDockerFlags(text), s.Width-ansi.StringWidth(prefix))
 	}
 	for _, line := range lines {
 		fmt.Fprintln(s, prefix+line)
-		prefix = strings.Repeat(" ", widthOf(prefix))
+		prefix = strings.Repeat(" ", ansi.StringWidth(prefix))
 	}
 }
 
-// Wrap returns a text as lines of at most width characters. It splits a word only if that is longer than a line, and not
-// coloured. A colour ends with its line, and begins again on the next one.
+// Wrap returns a text as lines of at most width columns. It splits a word only if that is longer than a line. A colour
+// ends with its line, and begins again on the next one.
 func Wrap(text string, width int) (lines []string) {
 	width = max(width, 1)
 	line := ""
-	for word := range strings.FieldsSeq(text) {
-		if line != "" && widthOf(line)+1+widthOf(word) <= width {
+	for word := range strings.FieldsSeq(text) { // ansi.Wrap would also break at the hyphens of names and flags
+		if line != "" && ansi.StringWidth(line+" "+word) <= width {
 			line += " " + word
 			continue
 		}
 		if line != "" {
 			lines = append(lines, line)
 		}
-		for widthOf(word) > width && !strings.Contains(word, "\x1b") {
-			letters := []rune(word)
-			lines = append(lines, string(letters[:width]))
-			word = string(letters[width:])
-		}
-		line = word
+		parts := strings.Split(ansi.Hardwrap(word, width, true), "\n")
+		lines = append(lines, parts[:len(parts)-1]...)
+		line = parts[len(parts)-1]
 	}
 	return continueColors(append(lines, line))
 }
@@ -121,6 +118,3 @@ func continueColors(lines []string) []string {
 }
 
 var colorCode = regexp.MustCompile("\x1b\\[[0-9;]*m")
-
-// widthOf returns the number of characters that a text shows.
-func widthOf(text string) int { return utf8.RuneCountInString(colorCode.ReplaceAllString(text, "")) }

@@ -66,3 +66,10 @@ func TestTable_keepsAColourInItsCell(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestTable_alignsWideLettersByTheirColumns(t *testing.T) {
+	const want = "NAME     STATE\n数据库   up\n"
+	if got := tableAt(t, screen.Screen{Width: screen.Columns}, "NAME\tSTATE\n数据库\tup\n"); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}

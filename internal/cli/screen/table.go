@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/charmbracelet/x/ansi"
 )
 
 const (
@@ -70,7 +72,7 @@ func writeRows(out *strings.Builder, rows [][]string, width int) {
 				if i == len(lines) {
 					lines = append(lines, "")
 				}
-				lines[i] += strings.Repeat(" ", max(start-widthOf(lines[i]), 0)) + part
+				lines[i] += strings.Repeat(" ", max(start-ansi.StringWidth(lines[i]), 0)) + part
 			}
 			start += widths[column] + space
 		}
@@ -90,9 +92,9 @@ func fit(rows [][]string, width int) (widths []int, space int) {
 				widths = append(widths, 0)
 				longestWords = append(longestWords, 0)
 			}
-			widths[column] = max(widths[column], widthOf(cell))
+			widths[column] = max(widths[column], ansi.StringWidth(cell))
 			for word := range strings.FieldsSeq(cell) {
-				longestWords[column] = max(longestWords[column], widthOf(word))
+				longestWords[column] = max(longestWords[column], ansi.StringWidth(word))
 			}
 		}
 	}

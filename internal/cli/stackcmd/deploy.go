@@ -53,7 +53,7 @@ Without STACK, the stack has the name of the project.
 	f.addWithArgument(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.config.Prune, "prune", false, "remove the stack's services, networks, secrets and configs that the files lack")
-	flags.StringSliceVar(&f.config.Only, "only", nil, "release only these `SERVICES`, such as web,worker; all others stay as they are")
+	flags.StringSliceVar(&f.config.Only, "only", nil, "deploy only these `SERVICES`, such as web,worker; all others stay as they are")
 	flags.BoolVar(&f.config.Rollback, "rollback", false, "after a failure, roll back all services that this deploy has changed")
 	cmd.MarkFlagsMutuallyExclusive("only", "prune")
 	_ = cmd.RegisterFlagCompletionFunc("only", f.complete((*stackClient).serviceNames)) // fails only for an unknown flag

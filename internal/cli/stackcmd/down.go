@@ -112,15 +112,14 @@ func (f *downFlags) externalNames(cmd *cobra.Command, stack string) []string {
 	return project.ExternalNames()
 }
 
-// listData returns the data of a whole stack, or nothing. Only --volumes needs managers that can tell.
+// listData returns the data of a whole stack, or nothing. Docker's swarm mode cannot tell, which only --volumes needs.
 func (f *downFlags) listData(cmd *cobra.Command, c *stackClient, in deploy.Selection, external []string) (*volumestatus.StackData, error) {
 	if !in.IsWhole() {
 		return nil, nil
 	}
 	data, err := c.StackData(cmd.Context(), in.Stack)
-	isUnknown := errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err) // an older manager leaves unknown routes to admins
 	switch {
-	case isUnknown && !f.withVolumes:
+	case errdefs.IsNotImplemented(err) && !f.withVolumes:
 		return nil, nil
 	case err != nil:
 		return nil, err

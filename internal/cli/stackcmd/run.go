@@ -1,7 +1,7 @@
 package stackcmd
 
 import (
-	"github.com/mattn/go-shellwords"
+	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/spf13/cobra"
 
 	"github.com/skep/skep/internal/cli/command"
@@ -66,14 +66,16 @@ func (f *runFlags) run(cmd *cobra.Command, args []string) (code int, err error) 
 	return c.Run(cmd.Context(), service.Spec.Name, f.request)
 }
 
-func (f *runFlags) completeRequest(cmd *cobra.Command, args []string) (err error) {
+func (f *runFlags) completeRequest(cmd *cobra.Command, args []string) error {
 	f.request.Cmd = withoutDashes(args)
 	f.request.Env = f.environment()
 	f.request.User = f.user
 	f.request.WorkingDir = f.workingDir
-	if f.request.Entrypoint, err = shellwords.Parse(f.entrypoint); err != nil {
+	var entrypoint types.ShellCommand // it is split like the same key of a Compose file
+	if err := entrypoint.DecodeMapstructure(f.entrypoint); err != nil {
 		return command.Usagef("--entrypoint: %w", err)
 	}
+	f.request.Entrypoint = entrypoint
 	if cmd.Flags().Changed("entrypoint") && len(f.request.Entrypoint) == 0 {
 		f.request.Entrypoint = []string{""} // engines take this for none
 	}

@@ -3,7 +3,6 @@ package stackcmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -31,7 +30,7 @@ func newStatusCommand() *cobra.Command {
 		Short:   "Show whether the stacks run, and whether they are protected",
 		Long: `Show whether the stacks run, and whether they are protected.
 
-Each stack has its release, its tasks, the home of its data, what becomes of it if that machine dies, and its last snapshot.
+Each stack has its last deploy, its tasks, the home of its data, what becomes of it if that machine dies, and its last snapshot.
 Words in capitals mark what is missing or broken. With STACK, the command adds its services, the loss of each machine, and
 its history. It needs a manager, but no leader.
 
@@ -62,10 +61,7 @@ func runStatus(cmd *cobra.Command, f *stackFlags) error {
 	}
 	defer api.Close()
 	status, err := api.Status(ctx)
-	if errors.Is(err, skepclient.ErrTooOld) {
-		return fmt.Errorf("%w; until then, run skep doctor", err)
-	}
-	if err != nil && strings.HasPrefix(api.Endpoint.Host, "ssh://") {
+	if err != nil && !skepclient.IsFinal(err) && strings.HasPrefix(api.Endpoint.Host, "ssh://") {
 		return fmt.Errorf("%s gives no status: %w\nIf that machine is down, ask another manager: skep status -H ssh://USER@HOST", api, err)
 	}
 	if err != nil {

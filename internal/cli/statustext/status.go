@@ -70,7 +70,7 @@ func addStacks(s screen.Screen, table *screen.Table, stacks []swarmstatus.Stack)
 		table.Row("There is no stack yet. skep deploy makes one of a Compose file.")
 		return
 	}
-	table.Row("STACK", "RELEASE", "TASKS", "HOME", "IF ITS HOME DIES", "SNAPSHOT")
+	table.Row("STACK", "DEPLOY", "TASKS", "HOME", "IF ITS HOME DIES", "SNAPSHOT")
 	for _, stack := range stacks {
 		name := words.Printable(stack.Name)
 		if stack.IsService {

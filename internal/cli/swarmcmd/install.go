@@ -241,7 +241,7 @@ func confirmRescue(cmd *cobra.Command, rescue *install.Rescue) error {
 	}
 	fmt.Fprintln(out)
 	out.Paragraph("", "If skep crashes on another machine meanwhile, it is replaced there too. The plan for the rest follows "+
-		"when the swarm answers. First read the steps for this release in docs/upgrading.md.")
+		"when the swarm answers. First read what you must do in CHANGELOG.md.")
 	return command.Confirm(cmd, "No container is stopped.")
 }
 

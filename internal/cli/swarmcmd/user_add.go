@@ -65,7 +65,7 @@ grant. The former file then stops working.`,
 	flags.StringSliceVar(&f.ports, "ports", nil,
 		"`RANGE` of ports that a deployer's services may publish, such as 8080 or 8000-8099; can be repeated")
 	flags.BoolVar(&f.projectMounts, "project-mounts", false,
-		"let a deployer release services with the paths of their project, such as ./data, that an admin has deployed")
+		"let a deployer update services with the paths of their project, such as ./data, that an admin has deployed")
 	flags.StringVar(&f.expires, "expires", "",
 		"`DURATION` after which the user expires, such as 12h or 30d; at most 730d (default: 90d; with --uid, never)")
 	flags.StringVar(&f.address, "address", "",
@@ -129,7 +129,7 @@ func addAccount(cmd *cobra.Command, manager *skepclient.Client, req *users.AddRe
 	fmt.Fprintf(cmd.OutOrStdout(), "Added the %s %s (expires: %s). The account %s connects with one of:\n"+
 		"  docker -H unix://%[5]s\n  docker -H ssh://ACCOUNT@MANAGER%[5]s\n",
 		added.Role, added.Name, expiryOf(&added.Record), req.Account, added.Socket)
-	printWarnings(cmd, append(added.Warnings, lostGrant(req, &added.Record))...)
+	printWarnings(cmd, added.Warnings...)
 	return nil
 }
 
@@ -167,16 +167,8 @@ func addWithCertificate(cmd *cobra.Command, manager *skepclient.Client, req *use
 	fmt.Fprintf(cmd.ErrOrStderr(), "Added the %s %s at %s (expires: %s).\n"+
 		"The file has a private key. Its user runs: docker context import NAME FILE\n",
 		added.Role, added.Name, issued.Address, expiryOf(&added.Record))
-	printWarnings(cmd, append(added.Warnings, issued.Warning, lostGrant(req, &added.Record))...)
+	printWarnings(cmd, append(added.Warnings, issued.Warning)...)
 	return nil
-}
-
-// lostGrant returns a warning if an older manager has ignored a part of the grant, or "".
-func lostGrant(req *users.AddRequest, stored *users.Record) string {
-	if req.ProjectMounts && !stored.ProjectMounts {
-		return "the manager does not know --project-mounts; upgrade the managers, and add the user again with --replace"
-	}
-	return ""
 }
 
 func printWarnings(cmd *cobra.Command, warnings ...string) {

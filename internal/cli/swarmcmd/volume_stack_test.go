@@ -51,7 +51,7 @@ func TestGather_startsOneMoveForEachGroupAndSaysWhatStays(t *testing.T) {
 	script = scriptedManager{`200 [{"Name":"a","MoveID":"1"},{"Name":"b","MoveID":"1"},{"Name":"c"}]`, `200 {}`, "204 ", ""}
 	wantPhrases(t, move.cancelStack(t.Context()), "<nil>")
 	script = scriptedManager{`404 {"message":"page not found"}`}
-	wantPhrases(t, move.gather(t.Context()), "too old")
+	wantPhrases(t, move.gather(t.Context()), "not a swarm manager of skep")
 }
 
 func TestFailOverStack_continuesAfterDataWithoutAStandby(t *testing.T) {

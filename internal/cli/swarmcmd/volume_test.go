@@ -29,7 +29,13 @@ func (s *scriptedManager) connect(t *testing.T) *skepclient.Client {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return skepclient.New(docker)
+	api := skepclient.New(docker)
+	// A first answer keeps the client from asking for the version in the course of the script.
+	*s = append([]string{"200 {}"}, *s...)
+	if _, err := api.Self(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return api
 }
 
 func (s *scriptedManager) dial(context.Context, string, string) (net.Conn, error) {
@@ -90,7 +96,7 @@ The older copy stays on n1. To remove it: docker volume rm n1/db n1/wal
 		"interrupted":          {script: []string{started, moving("copying", 1)}, out: "--cancel db", err: "status 130"},
 		"manager gone":         {script: []string{started, ""}, err: "cannot follow"},
 		"denied":               {script: []string{started, `403 {"message":"no"}`, ended("m", "n1", "")}, err: "): no"},
-		"older manager":        {script: []string{`404 {"message":"page not found"}`}, err: "too old"},
+		"Docker's manager":     {script: []string{`404 {"message":"page not found"}`}, err: "not a swarm manager of skep"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

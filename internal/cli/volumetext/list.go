@@ -133,7 +133,7 @@ func copyState(v volumestatus.Volume, c *volumestatus.Copy, now time.Time) strin
 	switch {
 	case c.Origin == localvolume.Separate:
 		return "separate"
-	case c.Rival, v.State == localvolume.Ambiguous && c.Origin == localvolume.Found:
+	case v.State == localvolume.Ambiguous && c.Origin == localvolume.Found:
 		return "may be current"
 	case c.Origin == localvolume.Found:
 		return fmt.Sprintf("other (found %s)", timeAgo(c.Since, now))
@@ -203,5 +203,5 @@ func timeAgo(then, now time.Time) string {
 	if then.IsZero() {
 		return "earlier"
 	}
-	return strings.ToLower(units.HumanDuration(now.Sub(then))) + " ago"
+	return words.Age(now.Sub(then)) + " ago"
 }

@@ -34,22 +34,19 @@ func TestPrintList_hasARowForEachCopy(t *testing.T) {
 			LastMove: &volumestatus.MoveResult{To: n1, At: now.Add(-5 * time.Minute), Error: "disk full"},
 		},
 		{Name: "logs", State: volumestatus.Untracked, Unrecorded: copies{{Node: n1, Containers: []string{"a\nb"}}}},
-		{Name: "site", State: localvolume.Placed, Copies: copies{{Node: n1, Origin: localvolume.Moved, Rival: true}}},
 		{Name: "wiki", State: localvolume.Ambiguous, Copies: copies{{Node: n1, Origin: localvolume.Found}}},
 		{Name: "www", State: localvolume.Ambiguous},
 	}
-	want := `NAME   NODE        STATE                       SIZE   USED BY
-db     n2 (down)   current                     ?      shop
-db     n1          older (moved 2 hours ago)   2KiB   -
-logs   n1          untracked                   ?      a b
-site   -           current                     -      -
-site   n1          may be current              ?      -
-wiki   -           ambiguous                   -      -
-wiki   n1          may be current              ?      -
-www    -           ambiguous                   -      -
+	want := `NAME   NODE        STATE                  SIZE   USED BY
+db     n2 (down)   current                ?      shop
+db     n1          older (moved 2h ago)   2KiB   -
+logs   n1          untracked              ?      a b
+wiki   -           ambiguous              -      -
+wiki   n1          may be current         ?      -
+www    -           ambiguous              -      -
 
 db: the data is on n2, which is down. You can bring it back; or start empty: skep volume give-up db
-db: the move to n1 was undone 5 minutes ago: disk full
+db: the move to n1 was undone 5m ago: disk full
 wiki, www: the data is on several nodes. You can see the ways out with docker service ps --no-trunc SERVICE
 `
 	var out strings.Builder

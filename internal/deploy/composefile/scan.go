@@ -15,8 +15,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+
+	"github.com/skep/skep/internal/lib/textfile"
 )
 
 const (
@@ -88,7 +88,7 @@ func (s *scanner) read(path string, stdin io.Reader) (content []byte, err error)
 	if err != nil {
 		return nil, err
 	}
-	if content, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), content); err != nil {
+	if content, err = textfile.Decode(content); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if s.parsed[path], err = parse(content); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -65,7 +66,7 @@ func (p *planner) draftServices() (services []*draft) {
 		service := &draft{Service: new(*s), old: p.existing(s.Spec.Name)}
 		service.Spec = clone(s.Spec)
 		services, want.Services = append(services, service), append(want.Services, service.Service)
-		if p.have.LikeCompose {
+		if p.have.Skep {
 			p.addDataLabels(service)
 			p.keepPathSettings(service)
 			p.leaveToAdmin(service)
@@ -137,14 +138,6 @@ func (p *planner) listVolume(v stack.Volume) {
 	entry.Upload, entry.Path = v.Upload, v.Upload.Key.String()
 	if v.Upload.IsNew {
 		entry.ChosenID = p.have.Homes.Data[v.Name].Node.ID
-		p.needHomes(entry.Path)
-	}
-}
-
-// needHomes refuses a new path if the managers cannot say where it belongs.
-func (p *planner) needHomes(name string) {
-	if !p.have.ChoosesHomes() {
-		p.refuse("%s is new to the stack, and its node is chosen by managers from skep 0.4.0 on; upgrade all managers first", name)
 	}
 }
 
@@ -175,7 +168,7 @@ func (v *Volume) followForecast(indispensable []string) {
 func (v *Volume) addService(service *draft) {
 	isAuto := skeplabel.IsAutomatic(service.Spec.Labels[skeplabel.Failover])
 	v.FailsOver = isAuto && !v.Down && (v.FailsOver || len(v.Services) == 0)
-	v.Services = appendNew(v.Services, service.Spec.Name)
+	v.Services = lists.AppendNew(v.Services, service.Spec.Name)
 }
 
 // listAnonymous adds the anonymous volumes that a service keeps to the plan, and warns of those that it may lose.

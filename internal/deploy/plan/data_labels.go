@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -24,21 +23,6 @@ func (p *planner) addDataLabels(service *draft) {
 			labels[skeplabel.SharedData] = cmp.Or(labels[skeplabel.SharedData], "true")
 		}
 	}
-}
-
-// leaveToAdmin adds no label to a service of an earlier release that the user may not change. That would refuse a deploy
-// in which the service stays as it is.
-func (p *planner) leaveToAdmin(service *draft) {
-	isEarlier := service.old != nil && service.old.Spec.Labels[skeplabel.Compose] == ""
-	if !isEarlier || p.have.User.IsAdmin() || p.checkSpec(service.old.Spec, p.facts()) == nil {
-		return
-	}
-	for _, label := range []string{skeplabel.Compose, skeplabel.VolumePolicy, skeplabel.SharedData, projectpath.Label} {
-		if service.old.Spec.Labels[label] == "" {
-			delete(service.Spec.Labels, label)
-		}
-	}
-	p.warn("service %s does not keep its directories and anonymous volumes until an admin deploys the stack", service.Spec.Name)
 }
 
 // isSpread reports whether the files ask for replicas on several nodes, or replicas have data of their own there already.

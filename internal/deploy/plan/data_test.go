@@ -29,14 +29,14 @@ type machines struct {
 	dir   string
 	found map[string]volumestatus.Found // by hostname and path, as in n1/srv
 	last  *plan.Plan
-	// managers and withoutLeases have hostnames.
-	managers, withoutLeases []string
-	standbys                []*localvolume.Standby
+	// managers and tooOld have hostnames.
+	managers, tooOld []string
+	standbys         []*localvolume.Standby
 }
 
 func newMachines(t *testing.T, files map[string]string) *machines {
 	m := &machines{world: newWorld(t), dir: composetest.Write(t, files), found: map[string]volumestatus.Found{}}
-	m.LikeCompose, m.Deployed = true, map[string]swarm.ServiceSpec{}
+	m.Skep, m.Deployed = true, map[string]swarm.ServiceSpec{}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		n := swarm.Node{ID: name, Spec: swarm.NodeSpec{Role: "worker", Availability: "active"}}
 		n.Status.State, n.Description.Hostname = swarm.NodeStateReady, name
@@ -317,9 +317,9 @@ func TestNew_leavesTheMountsOfAnEarlierReleaseAsTheyAre(t *testing.T) {
 	files := map[string]string{"data/row": "1", "keys": "private"}
 	m := newMachines(t, files)
 	data := filepath.Join(m.dir, "data")
-	m.LikeCompose = false
+	m.Skep = false
 	m.want(file).apply("n2").withData("n1"+data, "n2"+data, "n2/srv/x", "n3/srv/x")
-	m.LikeCompose = true
+	m.Skep = true
 	m.fromElsewhere(files)
 	m.want(file, "shop_a: keeps running", "shop_b: keeps running", "+ Labels.skep.volume-policy: wait",
 		data+" is on n2", "/srv/x is on n2", "shop_a has "+data+":/data /srv/x:/x []", "keeps its copy of ./data")

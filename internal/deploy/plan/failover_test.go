@@ -28,19 +28,15 @@ func TestNew_checksTheNodesOfAFailover(t *testing.T) {
 		{"n3", "", "!WARNING"},
 		{"n1", "", "no majority"}, // the home
 		{"n3 n2", "", "no majority"},
-		{"n3", "n2", "stays down if n1 dies"},
-		{"n3", "n3", "n3 is too old"},
-		{"", "n1", "n1 is too old"},
-		{"", "n3 n2", "is too old"},
 		{"", "n2", "!refused"},
 	} {
 		m := newMachines(t, nil)
 		m.managers = strings.Fields(c.managers)
-		m.withoutLeases = strings.Fields(c.old)
+		m.tooOld = strings.Fields(c.old)
 		m.want(autoFailover+database, c.want)
 	}
 	m := newMachines(t, nil).want(autoFailover + database).apply("n1")
-	m.withoutLeases = []string{"n1"}
+	m.tooOld = []string{"n1"}
 	m.want(autoFailover+strings.Replace(database, "image: a", "image: b", 1), "!refused")
 }
 

@@ -27,18 +27,18 @@ func TestNew_startsAStoppedService(t *testing.T) {
 		{"restart: always", states{"failed"}, false, false},
 		{"restart: on-failure, deploy: {mode: replicated-job}", states{"complete"}, false, false},
 	} {
-		for wasLikeCompose, want := range map[bool]bool{true: c.starts, false: c.startsAfterUpgrade} {
+		for wasSkep, want := range map[bool]bool{true: c.starts, false: c.startsAfterUpgrade} {
 			w := newWorld(t)
-			w.LikeCompose = wasLikeCompose
+			w.Skep = wasSkep
 			w.deploy(web(c.keys))
-			w.LikeCompose = true
+			w.Skep = true
 			for i, state := range c.states {
 				status := swarm.TaskStatus{State: state}
 				w.Tasks = append(w.Tasks, extension.Task{Task: swarm.Task{ID: string(state), ServiceID: "shop_web", Slot: i + 1, Status: status}})
 			}
 			s := w.want(web(c.keys)).Services[0]
 			if s.Restart != want || (s.Spec.TaskTemplate.ForceUpdate > 0) != want {
-				t.Errorf("%s with %s, upgraded %t: restarts %t", c.keys, c.states, !wasLikeCompose, s.Restart)
+				t.Errorf("%s with %s, upgraded %t: restarts %t", c.keys, c.states, !wasSkep, s.Restart)
 			}
 		}
 	}
@@ -46,7 +46,7 @@ func TestNew_startsAStoppedService(t *testing.T) {
 
 func TestNew_refusesAnAddressThatATaskWouldNotGet(t *testing.T) {
 	w := newWorld(t)
-	w.LikeCompose = true
+	w.Skep = true
 	file := func(address, driver string) string {
 		return "services: {db: {image: a, networks: {n: {ipv4_address: 10.9.0.2}}}, " +
 			"web: {image: a, networks: {n: {ipv4_address: " + address + "}}}}\n" +

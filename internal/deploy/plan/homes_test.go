@@ -33,7 +33,7 @@ import (
 // askManagers sets the answer that the managers' own code gives for the state of the machines.
 func (m *machines) askManagers(want *stack.Stack) {
 	m.Homes = volumestatus.Homes{}
-	if !m.ChoosesHomes() {
+	if !m.Skep {
 		return
 	}
 	state := m.store()
@@ -71,20 +71,23 @@ func (m *machines) stored(spec swarm.ServiceSpec) *swarmv1.ServiceSpec {
 // store returns a store with the nodes, services, tasks and records. n1 has 1 GiB of memory, n2 has 2, and so on.
 func (m *machines) store() *store.Store {
 	s := storetest.New(m.t)
-	can := extension.Capabilities{Skep: true, Socket: true, Compose: true, MovesVolumes: true, StackData: true, Networks: true}
+	can := extension.Capabilities{Skep: true, MovesVolumes: true, Networks: true}
 	err := s.Update(m.t.Context(), func(tx *store.Tx) (err error) {
 		for i, n := range m.NodeList {
-			can.Leases = !slices.Contains(m.withoutLeases, n.ID)
+			description := &swarmv1.NodeDescription{
+				Hostname: n.ID, Resources: &swarmv1.Resources{MemoryBytes: int64(i+1) << 30},
+				Engine: &swarmv1.EngineDescription{EngineVersion: n.Description.Engine.EngineVersion, Plugins: can.Plugins()},
+			}
+			if slices.Contains(m.tooOld, n.ID) {
+				storetest.MakeTooOld(description)
+			}
 			role := swarmv1.NodeRole_WORKER
 			if slices.Contains(m.managers, n.ID) {
 				role = swarmv1.NodeRole_MANAGER
 			}
 			err = errors.Join(err, tx.Create(&swarmv1.Node{
 				Id: n.ID, Role: role, Spec: &swarmv1.NodeSpec{DesiredRole: role}, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY},
-				Description: &swarmv1.NodeDescription{
-					Hostname: n.ID, Resources: &swarmv1.Resources{MemoryBytes: int64(i+1) << 30},
-					Engine: &swarmv1.EngineDescription{EngineVersion: n.Description.Engine.EngineVersion, Plugins: can.Plugins()},
-				},
+				Description: description,
 			}))
 		}
 		for _, service := range m.Services {
@@ -185,16 +188,14 @@ func TestNew_followsAProjectToAnotherFolderOnlyWithItsData(t *testing.T) {
 	m.want(file, "has /opt/shop/data:/d").apply("n1").want(file, "!update", "!WARNING")
 }
 
-func TestNew_keepsThePinsAndAddsNoPathsWhileAManagerIsOld(t *testing.T) {
+func TestNew_keepsAStoredPin(t *testing.T) {
 	file := mounting("./data:/d")
 	m := newMachines(t, nil).onNode("n1").want(file).apply("n1")
 	spec := m.Services[0].Spec
 	delete(spec.Labels, string(skeplabel.DataPaths))
-	spec.Labels["skep-deploy.pinned"] = "true"
+	spec.Labels[skeplabel.PinnedLabel] = "true"
 	spec.TaskTemplate.Placement.Constraints = []string{"node.hostname==n1"}
-	m.NodeList[2].ManagerStatus = &swarm.ManagerStatus{}
-	m.want(file, "!update").want(mounting("./data:/d", "named:/n"), "!refused")
-	m.want(mounting("./data:/d", "./logs:/l"), "refused", "upgrade all managers first")
+	m.want(file, "keeps running", "[node.hostname==n1]")
 }
 
 func TestHomes_tellsADeployerNothingOfNodesAndOtherStacks(t *testing.T) {

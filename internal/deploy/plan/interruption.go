@@ -9,6 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -95,7 +96,6 @@ func (p *planner) interruption(spec swarm.ServiceSpec, deployed *swarm.Service) 
 func (p *planner) adviseStartFirst(spec swarm.ServiceSpec, old *swarmv1.Service) string {
 	const order = "deploy.update_config.order: start-first"
 	s := p.asManagersSee(spec)
-	volume := localvolume.StopFirstVolume(old, s)
 	data := writtenTargets(s)
 	if len(data) == 0 {
 		return "its old task stops first. If two of its tasks may run at once, set " + order
@@ -109,8 +109,6 @@ func (p *planner) adviseStartFirst(spec swarm.ServiceSpec, old *swarmv1.Service)
 		return cause + condition + "mount a named volume at " + p.have.Volumes[unshared].Target + ", and " + lines
 	case unshared != "":
 		return cause
-	case volume != "" && !p.have.OverlapsOnSharedData:
-		return cause + condition + "upgrade the managers to skep 0.4.0, and " + lines
 	}
 	return cause + condition + lines
 }
@@ -118,7 +116,7 @@ func (p *planner) adviseStartFirst(spec swarm.ServiceSpec, old *swarmv1.Service)
 // asManagersSee returns a service with what the managers consider when they choose the order of an update.
 func (p *planner) asManagersSee(spec swarm.ServiceSpec) *swarmv1.Service {
 	spec = clone(spec)
-	if !p.have.OverlapsOnSharedData {
+	if !p.have.Skep {
 		delete(spec.Labels, skeplabel.SharedData)
 	}
 	s := p.storedService(spec)
@@ -148,7 +146,7 @@ func writtenTargets(s *swarmv1.Service) (targets []string) {
 	}
 	for _, v := range s.GetAnonymousVolumes() {
 		if !localvolume.IsCovered(s.GetSpec().GetTask(), v.GetTarget()) {
-			targets = appendNew(targets, v.GetTarget())
+			targets = lists.AppendNew(targets, v.GetTarget())
 		}
 	}
 	return targets

@@ -46,7 +46,6 @@ func TestNew_saysWhichUpdateInterruptsAService(t *testing.T) {
 		{"volumes: ['each:/data']", 1, "!skep.shared-data"},
 	} {
 		m := newMachines(t, nil)
-		m.OverlapsOnSharedData = true
 		m.want(release("1", c.keys), none).apply("n1", "n1")
 		m.Tasks = m.Tasks[:c.running]
 		m.want(release("1", c.keys), none).want(release("2", c.keys), "restarts", c.want)
@@ -59,8 +58,6 @@ func TestNew_saysWhichUpdateInterruptsAService(t *testing.T) {
 func TestNew_knowsWhenTheManagersOverruleStartFirst(t *testing.T) {
 	const keys = uploads + "deploy: {" + startFirst + ", " + sharedData + "}"
 	m := newMachines(t, nil).want(release("1", keys)).apply("n1")
-	m.want(release("2", keys), "is interrupted", "upgrade the managers")
-	m.OverlapsOnSharedData = true
 	m.Volumes["shop_web.1-x"] = plan.Volume{Nodes: []string{"n1"}, Target: "/cache", Services: []string{"shop_web"}}
 	m.want(release("2", keys), "only one writes to /data and /cache", "mount a named volume at /cache")
 }

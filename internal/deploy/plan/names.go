@@ -10,7 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/servicename"
 )
 
-// With older managers, a deploy creates services in the order of their dependencies. Until a service exists, its name
+// In Docker's swarm mode, a deploy creates services in the order of their dependencies. Until a service exists, its name
 // could lead to another stack in a shared network. So each service in such a network lists the names of its stack in a
 // label.
 

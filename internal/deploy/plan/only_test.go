@@ -89,7 +89,6 @@ func TestNew_refusesTheNameOfADeployedServiceOnlyAsAnArgument(t *testing.T) {
 func TestString_showsOneSettingAndOneBuildOnce(t *testing.T) {
 	const file = "services: {web: {image: a}, db: {image: a}}"
 	w := newWorld(t)
-	w.LikeCompose = true
 	p := w.deploy(file).want(file+"\nx-skep: {snapshot: false}", "update x-skep + snapshot: false")
 	p.Builds = []string{"shop-web:skep-1", "shop-db:skep-2", "shop-worker:skep-1"}
 	text := p.String()

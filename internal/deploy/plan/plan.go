@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/skep/skep/internal/deploy/stack"
+	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
@@ -147,21 +148,11 @@ func (p *planner) refuse(format string, args ...any) {
 }
 
 func (p *planner) note(format string, args ...any) {
-	p.Notes = appendNew(p.Notes, fmt.Sprintf(format, args...))
+	p.Notes = lists.AppendNew(p.Notes, fmt.Sprintf(format, args...))
 }
 
 func (p *planner) warn(format string, args ...any) {
-	p.Warnings = appendNew(p.Warnings, fmt.Sprintf(format, args...))
-}
-
-// appendNew appends the values that a list does not have yet.
-func appendNew[T comparable](list []T, values ...T) []T {
-	for _, v := range values {
-		if !slices.Contains(list, v) {
-			list = append(list, v)
-		}
-	}
-	return list
+	p.Warnings = lists.AppendNew(p.Warnings, fmt.Sprintf(format, args...))
 }
 
 // existing returns the swarm's service with a name, or nil.
@@ -182,14 +173,14 @@ func (p *planner) checkName() {
 	if other, service := p.findServiceNamedLikeStack(); service != "" && p.have.NameIsArgument {
 		p.problems = nil // they follow from the name
 		p.refuse("%s is a service of the stack %s, but here it would name a second stack with all services of the files; "+
-			"to release that service, run skep deploy --only %s %[2]s; for a second stack, run skep deploy --stack %[1]s", p.Stack, other, service)
+			"to deploy that service, run skep deploy --only %s %[2]s; for a second stack, run skep deploy --stack %[1]s", p.Stack, other, service)
 		return
 	}
 	if !p.want.NamedAfterService {
 		return
 	}
 	const text = "%s is a service of the files, but here it names a new stack with all their services; " +
-		"to release only that service, use --only"
+		"to deploy only that service, use --only"
 	p.warn(text, p.Stack)
 	if len(p.problems) > 0 { // they may follow from it
 		p.refuse(text, p.Stack)

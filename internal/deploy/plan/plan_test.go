@@ -311,9 +311,10 @@ func TestNew_notesOnlyMountsThatMayLackTheirData(t *testing.T) {
 	for keys, want := range map[string]string{
 		"volumes: ['one:/v']":                                               "",
 		"volumes: ['one:/v:ro'], scale: 2":                                  "",
-		"volumes: ['one:/v'], scale: 2":                                     "different data in shop_one",
+		"volumes: ['one:/v'], scale: 2":                                     "",
+		"volumes: ['one:/v'], deploy: {mode: global}":                       "different data in shop_one",
 		"volumes: ['one:/v:ro'], deploy: {mode: global}":                    "different data in shop_one",
-		"volumes: ['/srv:/v']":                                              "starts without the data in /srv",
+		"volumes: ['/srv:/v']":                                              "",
 		"volumes: ['/srv:/v:ro']":                                           "",
 		"volumes: ['/srv:/v'], deploy: {labels: [skep.volume-policy=wait]}": "",
 	} {

@@ -27,8 +27,6 @@ func TestNew_refusesWhatTheRoleWould(t *testing.T) {
 	}
 
 	w.want(web("networks: [a]")+"\nnetworks: {a: {enable_ipv6: true}}", "EnableIPv6")
-	w.want(web("shm_size: 1g"), "may not use shm_size") // as older managers decide
-	w.LikeCompose = true
 	w.want(web("shm_size: 1g, cpu_shares: 512, cpuset: '0'"), "create service shop_web")
 	w.want(web("shm_size: 1g, pid: host"), "may not use pid (")
 

@@ -114,9 +114,7 @@ func (p *planner) planService(want *stack.Service) (*Service, error) {
 		return s, fmt.Errorf("a service of this name exists, but not in the stack %s", p.Stack)
 	}
 	s.keepReserved(p.namesToReserve(want))
-	if s.Old != nil && s.Old.Spec.Labels[skeplabel.LinkedLabel] != "" { // it is no reason for an update
-		s.Spec.Labels[skeplabel.LinkedLabel] = s.Old.Spec.Labels[skeplabel.LinkedLabel]
-	}
+	s.keepLinked()
 	p.setReferences(s.Spec.TaskTemplate.ContainerSpec)
 	if err := p.setImage(s, want); err != nil {
 		return s, err
@@ -261,7 +259,7 @@ func (p *planner) compare(s *Service, spec *swarmv1.ServiceSpec) error {
 	case s.Starts && !s.Job && hasStalled(s.Old, own): // a start alone leaves an update paused
 		s.Restart = true
 		s.Spec.TaskTemplate.ForceUpdate++
-	case p.have.LikeCompose && !s.Job && !s.Restart && needsStart(s, own):
+	case p.have.Skep && !s.Job && !s.Restart && needsStart(s, own):
 		s.Action, s.Restart, s.Stopped = Update, true, true
 		s.Spec.TaskTemplate.ForceUpdate++
 	case !s.Job && !s.Restart && startedWithOtherFiles(s.Old):

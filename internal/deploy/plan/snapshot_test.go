@@ -51,7 +51,6 @@ func TestPlans_refuseAStackDuringItsRestore(t *testing.T) {
 
 func TestNew_letsADeployerOptOutOfSnapshots(t *testing.T) {
 	w := newWorld(t)
-	w.LikeCompose = true
 	w.User = &access.User{Role: access.Deployer, Stacks: []string{"shop"}}
 	w.deploy(`
 x-skep: {snapshot: false}

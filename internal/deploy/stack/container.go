@@ -109,20 +109,20 @@ func (w *workload) neverPulls() bool {
 			return false
 		}
 	}
-	if !w.target.LikeCompose {
-		w.refuse("never needs a swarm of skep 0.3.0 or later; use missing", "pull_policy")
+	if !w.target.Skep {
+		w.refuse("never needs a swarm of skep; use missing", "pull_policy")
 	}
 	return true
 }
 
-// logDriver leaves a driver without a name to each engine. Release 0.2.0 chose json-file, which its services keep.
+// logDriver leaves a driver without a name to each engine. A service that is deployed with json-file keeps that.
 func (w *workload) logDriver() *swarm.Driver {
 	if w.Logging == nil {
 		return nil
 	}
 	name := w.Logging.Driver
 	deployed := w.target.Deployed[w.spec.Name].TaskTemplate.LogDriver
-	if !w.target.LikeCompose || deployed != nil && deployed.Name == "json-file" {
+	if !w.target.Skep || deployed != nil && deployed.Name == "json-file" {
 		name = cmp.Or(name, "json-file")
 	}
 	return &swarm.Driver{Name: name, Options: w.Logging.Options}

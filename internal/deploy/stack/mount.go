@@ -12,16 +12,14 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tmpfs"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 func (w *workload) addMount(m mount.Mount) {
-	if w.target.LikeCompose && !path.IsAbs(m.Target) && !strings.HasPrefix(m.Target, "{{") {
+	if w.target.Skep && !path.IsAbs(m.Target) && !strings.HasPrefix(m.Target, "{{") {
 		w.refuse("the target "+m.Target+" is no absolute path", "volumes")
 	}
 	c := w.spec.TaskTemplate.ContainerSpec
@@ -117,7 +115,7 @@ func (w *workload) addBind(m mount.Mount, given *types.ServiceVolumeBind, node s
 	}
 	switch {
 	case skeplabel.IsDockerSocket(m.Source):
-	case w.target.LikeCompose && !strings.Contains(m.Source, "{{"):
+	case w.target.Skep && !strings.Contains(m.Source, "{{"):
 		w.binds = append(w.binds, bind)
 	default:
 		w.note("service %s mounts %s of the node on which a task runs. It must exist there.", w.Name, m.Source)
@@ -161,16 +159,8 @@ func (w *workload) addTmpfs(entry string) {
 		}
 	}
 	setsOwner := func(option []string) bool { return tmpfs.Option(option).SetsOwner() }
-	if slices.ContainsFunc(m.TmpfsOptions.Options, setsOwner) && !w.target.supportsTmpfsOwner() {
-		w.refuse("uid and gid need skep 0.5.0 or later on all managers; without them, mode=1777 lets each user write", "tmpfs")
+	if slices.ContainsFunc(m.TmpfsOptions.Options, setsOwner) && !w.target.Skep {
+		w.refuse("uid and gid need a swarm of skep; without them, mode=1777 lets each user write", "tmpfs")
 	}
 	w.addMount(m)
-}
-
-// supportsTmpfsOwner reports whether all managers keep a tmpfs with uid or gid off the nodes that would ignore these.
-func (t *Target) supportsTmpfsOwner() bool {
-	isTooOld := func(n swarm.Node) bool {
-		return n.ManagerStatus != nil && !extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).TmpfsOwner
-	}
-	return t.Skep && !slices.ContainsFunc(t.NodeList, isTooOld)
 }

@@ -48,8 +48,8 @@ func (w *workload) fixAddress(attachment *swarm.NetworkAttachmentConfig, address
 	switch {
 	case address == "":
 		return
-	case !w.target.LikeCompose:
-		w.refuse("this needs a swarm of skep 0.3.0 or later; use the name of the service, which stays", key...)
+	case !w.target.Skep:
+		w.refuse("this needs a swarm of skep; use the name of the service, which stays", key...)
 	case w.GetScale() > 1, strings.HasPrefix(w.deploy().Mode, "global"):
 		w.refuse("only one task can have an address; use one replica, or the name of the service", key...)
 	}

@@ -39,7 +39,7 @@ func (c checkout) deploy(t *testing.T, deployed map[string]swarm.ServiceSpec) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	target := stack.Target{Skep: true, LikeCompose: true, Deployed: deployed, Tracked: map[projectpath.Key]bool{"tls/site.key": c.isTracked}}
+	target := stack.Target{Skep: true, Deployed: deployed, Tracked: map[projectpath.Key]bool{"tls/site.key": c.isTracked}}
 	if c.onNode {
 		target.Here = projectpath.Root{Node: "n1", Dir: dir}
 	}

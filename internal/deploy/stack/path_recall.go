@@ -17,7 +17,7 @@ import (
 // recall finds the places that earlier deploys have chosen: in the labels of the services, in the mounts of services from
 // before these labels, and in the data that a removed stack has left.
 func (t *translator) recall() {
-	if !t.target.LikeCompose {
+	if !t.target.Skep {
 		return
 	}
 	t.recallServices()

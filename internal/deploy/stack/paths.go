@@ -103,7 +103,7 @@ func (t *translator) layOut(all []*workload) {
 
 // hasPlaces is false if the paths of the project can only mean the same paths on each node.
 func (w *workload) hasPlaces() bool {
-	return w.target.LikeCompose && !strings.HasPrefix(w.deploy().Mode, "global")
+	return w.target.Skep && !strings.HasPrefix(w.deploy().Mode, "global")
 }
 
 // deployed returns the container of the workload's service as the swarm has it, or an empty one.

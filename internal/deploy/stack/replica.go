@@ -44,7 +44,7 @@ func (w *workload) addHostname() {
 	deployed := w.target.Deployed[w.spec.Name].TaskTemplate.ContainerSpec
 	isSocket := func(m mount.Mount) bool { return skeplabel.IsDockerSocket(m.Source) }
 	switch {
-	case !w.target.LikeCompose, IsJob(w.spec), c.Hostname != "", w.project.Has(w.path[0], w.path[1], "hostname"):
+	case !w.target.Skep, IsJob(w.spec), c.Hostname != "", w.project.Has(w.path[0], w.path[1], "hostname"):
 	case UsesHostNetwork(w.spec), strings.Contains(w.spec.Labels[skeplabel.Run], "--uts"):
 		// The container has the name of its machine.
 	case slices.ContainsFunc(c.Mounts, isSocket):

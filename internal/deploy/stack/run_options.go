@@ -10,6 +10,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/runoptions"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -80,7 +81,7 @@ func (w *workload) addRunOption(key, option string, values ...string) {
 		default:
 			w.needsSkep(path...)
 			w.addToLabel(skeplabel.Run, " ", word)
-			if !w.target.LikeCompose || len(parsed.NeedingAdmin()) > 0 {
+			if !w.target.Skep || len(parsed.NeedingAdmin()) > 0 {
 				w.runKeys = append(w.runKeys, key)
 			}
 		}
@@ -109,12 +110,12 @@ func (w *workload) addDeviceRequests(key string, requests []types.DeviceRequest)
 	}
 }
 
-// quote returns a value as one word of a shell.
+// quote returns a value as one word of the label. No shell reads that, and further quotes would update deployed services.
 func quote(value string) string {
 	if !strings.ContainsAny(value, " \t\r\n'\"\\#") {
 		return value
 	}
-	return "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+	return words.Quote(value)
 }
 
 func unlessZero(n int64) string {

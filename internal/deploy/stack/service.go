@@ -47,7 +47,7 @@ func (w *workload) refuse(reason string, key ...string) {
 // needsSkep refuses a key unless the swarm is skep's.
 func (w *workload) needsSkep(key ...string) {
 	if !w.target.Skep {
-		w.refuse("this needs a swarm of skep 0.2.0 or later", key...)
+		w.refuse("this needs a swarm of skep", key...)
 	}
 }
 
@@ -82,7 +82,7 @@ func (w *workload) service() *Service {
 		}
 	}
 	w.addStackLabels()
-	if w.target.LikeCompose {
+	if w.target.Skep {
 		w.spec.Labels[skeplabel.Compose] = cmp.Or(d.Labels[skeplabel.Compose], "true")
 	}
 	image, built := w.image()
@@ -123,17 +123,14 @@ func (w *workload) service() *Service {
 // skep.snapshot, because a stack is saved as long as one of them is.
 func (w *workload) addStackLabels() {
 	for label, value := range w.project.StackLabels {
-		if !w.target.ChoosesHomes() {
-			w.translator.refuse("this needs skep on all managers, in a version that knows it; upgrade them first", composefile.SettingsKey)
+		if !w.target.Skep {
+			w.translator.refuse("this needs a swarm of skep", composefile.SettingsKey)
 		}
 		if label == skeplabel.Snapshot || w.hasPlaces() && w.spec.Labels[skeplabel.VolumePolicy] != string(skeplabel.VolumeLeave) {
 			w.spec.Labels[label] = cmp.Or(w.spec.Labels[label], value)
 		}
 	}
-	wasAuto := skeplabel.IsAutomatic(w.target.Deployed[w.spec.Name].Labels[skeplabel.Failover])
-	if skeplabel.IsAutomatic(w.spec.Labels[skeplabel.Failover]) && !wasAuto && !w.target.ChoosesHomes() {
-		w.translator.refuse("a manager is too old for an automatic failover; upgrade it first", "services", w.Name)
-	}
+
 }
 
 // IsScaledToZero reports whether a service is to have no replica.

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/composefile/composetest"
 	"github.com/skep/skep/internal/deploy/stack"
@@ -40,7 +38,7 @@ services:
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := stack.New(project, stack.Target{Skep: true, LikeCompose: true})
+		s, err := stack.New(project, stack.Target{Skep: true})
 		if err != nil || len(s.Warnings) > 0 {
 			t.Fatal(err, s.Warnings)
 		}
@@ -51,11 +49,8 @@ services:
 				t.Errorf("%s has %q", service.Spec.Name, got)
 			}
 		}
-		oldManager := []swarm.Node{{ManagerStatus: &swarm.ManagerStatus{}}}
-		for _, target := range []stack.Target{{}, {Skep: true, LikeCompose: true, NodeList: oldManager}} {
-			if _, err := stack.New(project, target); err == nil || !strings.Contains(err.Error(), "x-skep: this needs") {
-				t.Errorf("managers that would ignore it: got %v", err)
-			}
+		if _, err := stack.New(project, stack.Target{}); err == nil || !strings.Contains(err.Error(), "x-skep: this needs") {
+			t.Errorf("Docker's swarm mode, which would ignore it: got %v", err)
 		}
 	})
 }

@@ -34,7 +34,7 @@ func TestNew_warnsOfASocketOnlyWhereItMissesSomething(t *testing.T) {
 func TestNew_leavesTheLogDriverToTheEngineWithoutARestart(t *testing.T) {
 	for deployed, want := range map[string]string{"": "", "local": "", "json-file": "json-file"} {
 		target, task := skep(), swarm.TaskSpec{LogDriver: &swarm.Driver{Name: deployed}}
-		target.LikeCompose, target.Deployed = true, map[string]swarm.ServiceSpec{"shop_web": {TaskTemplate: task}}
+		target.Skep, target.Deployed = true, map[string]swarm.ServiceSpec{"shop_web": {TaskTemplate: task}}
 		s, err := translate(t, target, "logging: {options: {max-size: 1m}}", map[string]string{})
 		if err != nil {
 			t.Fatal(err)

@@ -19,7 +19,6 @@ import (
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/projectpath"
 	"github.com/skep/skep/internal/docker/apiversion"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -92,15 +91,11 @@ type Volume struct {
 
 // Target describes the swarm that a stack is for.
 type Target struct {
-	// Skep is false for Docker's swarm mode, and for releases of skep without skep deploy.
-	Skep bool
-	// LikeCompose is set from skep 0.3.0 on, which can give data and health checks the meaning that Compose does.
-	LikeCompose bool
-	API         apiversion.Version
-	Nodes       int
-	NodeList    []swarm.Node
-	// OverlapsOnSharedData is set from skep 0.4.0 on, where skep.shared-data lets a single replica start first.
-	OverlapsOnSharedData bool
+	// Skep is false for Docker's swarm mode.
+	Skep     bool
+	API      apiversion.Version
+	Nodes    int
+	NodeList []swarm.Node
 	// SELinux is set if the manager's engine labels containers.
 	SELinux bool
 	// Deployed has the services that the stack has now, by name, and Data all volumes and recorded directories.
@@ -117,14 +112,6 @@ type Target struct {
 	Only []string
 	// GitError is set if the project is in a repository that Git cannot read.
 	GitError error
-}
-
-// ChoosesHomes reports whether all managers can plan the home of a stack, and know the labels for its data.
-func (t *Target) ChoosesHomes() bool {
-	isTooOld := func(n swarm.Node) bool {
-		return n.ManagerStatus != nil && !extension.CapabilitiesOfAPI(n.Description.Engine.Plugins...).StackData
-	}
-	return t.LikeCompose && !slices.ContainsFunc(t.NodeList, isTooOld)
 }
 
 // translator collects a stack, and the refusals on the way.

@@ -12,8 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/skep/skep/internal/deploy/composefile"
 	"github.com/skep/skep/internal/deploy/composefile/composetest"
 	"github.com/skep/skep/internal/deploy/projectpath"
@@ -107,7 +105,7 @@ func TestNew_refusesValuesByName(t *testing.T) {
 func TestNew_refusesWhatDockersSwarmWouldDrop(t *testing.T) {
 	docker := stack.Target{API: apiversion.Version{Major: 1, Minor: 41}, Nodes: 2}
 	for keys, want := range map[string]string{
-		`tmpfs: ["/run:uid=5"]`:                      "tmpfs: uid and gid need skep 0.5.0",
+		`tmpfs: ["/run:uid=5"]`:                      "tmpfs: uid and gid need a swarm of skep",
 		`shm_size: 1g`:                               "shm_size: this needs a swarm of skep",
 		`ports: ["127.0.0.1:80:80"]`:                 "ports.host_ip: this needs a swarm of skep",
 		`deploy: {labels: {skep.autoscale: a}}`:      "deploy.labels.skep.autoscale: this needs",
@@ -121,22 +119,13 @@ func TestNew_refusesWhatDockersSwarmWouldDrop(t *testing.T) {
 	}
 }
 
-func TestNew_refusesTheOwnerOfATmpfsWhileAManagerIsOlder(t *testing.T) {
-	target := skep()
-	target.NodeList = []swarm.Node{{ManagerStatus: &swarm.ManagerStatus{}}}
-	_, err := translate(t, target, `tmpfs: ["/run:uid=5"]`, map[string]string{})
-	if err == nil || !strings.Contains(err.Error(), "on all managers; without them, mode=1777") {
-		t.Errorf("got error %v", err)
-	}
-}
-
-func TestNew_leavesDataAsBindMounts(t *testing.T) {
+func TestNew_leavesDataAsBindMountsInDockersSwarm(t *testing.T) {
 	files := map[string]string{"data/row": "1", "large/file": strings.Repeat("x", 1<<20), "empty": ""}
 	for volume, why := range map[string]string{
 		"./data:/d": "the task may write to it", "./large:/d:ro": "1000 KiB or more",
 		"./empty:/d": "the task may write to it", "./missing:/d": "it does not exist here",
 	} {
-		s, err := translate(t, skep(), `volumes: ["`+volume+`"]`, files)
+		s, err := translate(t, stack.Target{Nodes: 3}, `volumes: ["`+volume+`"]`, files)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,7 +18,7 @@ const (
 	upgrade = "Connection: Upgrade\r\nUpgrade: " + Protocol + "\r\n\r\n"
 )
 
-// Dial opens a connection with dial, and asks for heartbeats in a ping. Docker and older releases of skep just answer
+// Dial opens a connection with dial, and asks for heartbeats in a ping. Docker just answers
 // the ping; Dial then returns a plain connection. ctx applies only until Dial returns.
 func Dial(ctx context.Context, dial func(context.Context) (net.Conn, error)) (net.Conn, error) {
 	wire, err := dial(ctx)

@@ -11,7 +11,7 @@ import (
 )
 
 // Header asks a node to leave tasks out of a list of containers or a stream of events. Pauses of tasks stay in,
-// because the swarm's state does not show them. Engines and older nodes ignore the header.
+// because the swarm's state does not show them. Engines ignore the header.
 const Header = "Skep-Without-Tasks"
 
 // Wrap returns a handler that applies [Header] to the responses of an engine.

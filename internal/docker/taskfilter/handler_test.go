@@ -58,7 +58,7 @@ func TestWrap_leavesOutTheEventsOfTasks(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	if got := filtered(t, "/v1.44/events", "", all); got != all {
-		t.Errorf("an older manager got only\n%s", got)
+		t.Errorf("a client that asks for no filter got only\n%s", got)
 	}
 }
 

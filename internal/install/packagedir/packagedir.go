@@ -40,8 +40,8 @@ const (
 	RPM Format = "rpm"
 )
 
-// Version is the version of a package: that of a release, such as 0.5.0, or that of a commit before this release, such as
-// 0.5.0~20270105062013.21d07e2c.
+// Version is the version of a package: that of a release, such as 1.2.0, or that of a commit before this release, such as
+// 1.2.0~20270105062013.21d07e2c.
 type Version string
 
 // Compare orders two versions as dpkg and rpm order skep's.

@@ -139,7 +139,7 @@ func (s *Shell) Script(ctx context.Context, script string, values map[string]str
 	var text strings.Builder
 	text.WriteString("set -eu\nexport LC_ALL=C PATH=$PATH:/usr/sbin:/sbin\n")
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		fmt.Fprintf(&text, "%s=%s\n", name, quote(values[name]))
+		fmt.Fprintf(&text, "%s=%s\n", name, words.Quote(values[name]))
 	}
 	fmt.Fprintf(&text, "{\n%s\n} </dev/null\n", script)
 	return s.Command(ctx, "exec sh", strings.NewReader(text.String()))
@@ -198,7 +198,7 @@ func (s *Shell) Close() {
 
 func (s *Shell) arguments(line string) []string {
 	options := []string{"-o", "ConnectTimeout=15", "-o", "ServerAliveInterval=10", "-T"}
-	return slices.Concat(options, s.sharing(), s.Target.arguments(), []string{s.sudo + "sh -c " + quote(line)})
+	return slices.Concat(options, s.sharing(), s.Target.arguments(), []string{s.sudo + "sh -c " + words.Quote(line)})
 }
 
 // sharing returns the options with which all commands share a connection, so that ssh asks its questions once.
@@ -209,9 +209,6 @@ func (s *Shell) sharing() []string {
 	socket := strings.ReplaceAll(filepath.Join(s.controlDir, "ssh"), "%", "%%")
 	return []string{"-S", socket, "-o", "ControlMaster=auto", "-o", "ControlPersist=10m"}
 }
-
-// quote returns a text as one word of sh.
-func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // commandError is the failure of a command, with its messages.
 type commandError struct {

@@ -1,7 +1,7 @@
 // Package format refuses data that a newer skep has stored in a format that this one does not know.
 //
 // A format has a header with its version, such as "skep backup 1". The first release that reads it
-// may follow: "skep backup 2 0.4.0". docs/design/formats.md lists all formats.
+// may follow: "skep backup 2 1.2.0". docs/design/formats.md lists all formats.
 package format
 
 import (

@@ -20,6 +20,11 @@ func Read(r io.Reader, limit int) ([]byte, error) {
 	if len(text) > limit {
 		return nil, fmt.Errorf("larger than %d bytes", limit)
 	}
-	text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text)
+	return Decode(text)
+}
+
+// Decode is Read for a text that is in memory.
+func Decode(text []byte) ([]byte, error) {
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text)
 	return text, err
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // restrictToPlugins restricts the container to engines that have its log and volume drivers. If the node is
-// settled, its engine decides, because nodes report their plugins late, and those of older releases only in part.
+// settled, its engine decides, because nodes report their plugins late.
 func (cr *Creator) restrictToPlugins(r *Request) error {
 	if r.Home != nil || len(r.VolumesWithNode) > 0 || slices.ContainsFunc(r.Constraints, placement.NamesNode) {
 		return nil

@@ -29,7 +29,7 @@ type nameRecord struct {
 
 	// Records of older releases lack the following fields.
 
-	// At tells one giving of the name from the next. Only older releases take it for an order.
+	// At tells one giving of the name from the next. It is no order.
 	At time.Time `json:",omitzero"`
 	// Seen has the ID that each trusted engine had under the name at that time, or "", by the engine's
 	// ID. An engine with another ID has got it later. Engines that did not answer are left out, because they may have

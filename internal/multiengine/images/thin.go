@@ -9,7 +9,7 @@ import (
 	"github.com/skep/skep/internal/multiengine/fanout"
 )
 
-// OmitLayersParam asks a node's /images/get to leave out this many of the lowest layers. Older releases ignore it.
+// OmitLayersParam asks a node's /images/get to leave out this many of the lowest layers.
 const OmitLayersParam = "skep-omit-layers"
 
 // sendMissing calls send with a source that omits the layers that all targets have, and with the whole image if that

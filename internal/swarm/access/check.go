@@ -118,7 +118,7 @@ func (u *User) checkFields(spec proto.Message, table fields) error {
 // firstDenied returns the row of the first field of m that is set and not allowed, with its whole path as api.
 func firstDenied(m protoreflect.Message, table fields) (field, bool) {
 	if len(m.GetUnknown()) > 0 {
-		return field{api: "<a field of a newer release>"}, true
+		return field{api: "<a field of a newer version>"}, true
 	}
 	all := m.Descriptor().Fields()
 	for i := range all.Len() {

@@ -74,7 +74,7 @@ func (w *worker) payloads(t *swarmv1.Task) (secrets, configs []payload, err erro
 		if s == nil { // a secret that a driver generated for this task only
 			s = w.secrets[r.GetSecretId()+"."+t.GetId()]
 		}
-		// Only a secret with a driver is stored without data. Leaders of earlier releases send it anyway.
+		// Only a secret with a driver is stored without data. Docker's managers send it anyway.
 		if len(s.GetSpec().GetData()) == 0 {
 			return nil, nil, fmt.Errorf("this node has not received the secret %s: check that it still exists and "+
 				"has no driver; skep does not support secret drivers", r.GetSecretName())

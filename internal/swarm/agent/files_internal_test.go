@@ -7,7 +7,6 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
-// A leader of an earlier release sends such secrets as they are stored.
 func TestTaskFiles_refusesASecretWithoutData(t *testing.T) {
 	target := &swarmv1.SecretReference_File{File: &swarmv1.FileTarget{Name: "pass"}}
 	task := &swarmv1.Task{Id: "t", Spec: &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{

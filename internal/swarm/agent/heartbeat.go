@@ -49,7 +49,7 @@ type heartbeatClient struct {
 	conn      grpc.ClientConnInterface
 	sessionID string
 	stream    skepv1.Heartbeats_ExchangeClient // nil if none is open
-	// callsOnly is set if the managers are Docker's, or of an older release.
+	// callsOnly is set if the managers are Docker's.
 	callsOnly bool
 }
 

@@ -128,22 +128,21 @@ func (e declaringEngine) Prepare(ctx context.Context, t *swarmv1.Task, files []e
 	return e.Executor.Prepare(ctx, t, files)
 }
 
-func TestWorker_startsATaskAwayFromHomeOnlyIfNoLeaderReplacesIt(t *testing.T) {
+func TestWorker_reportsTheNewVolumesOfATaskAwayFromHomeAndStartsNothing(t *testing.T) {
 	engine := declaringEngine{sim.New(sim.Timing{})}
 	runWorker(t, engine, func(w *worker) {
 		m := tasksOf("redis", 1)
 		extension.SetNotes(m.GetChanges()[0].GetAssignment().GetTask(), extension.TaskNotes{AwayFromHome: true})
 		w.applyAssignments(m)
-		time.Sleep(replacementTimeout - time.Second)
+		time.Sleep(time.Hour)
 		w.mu.Lock()
 		status := w.tasks["redis0"].status
 		w.mu.Unlock()
 		if status.GetState() != swarmv1.TaskState_PREPARING || len(status.GetContainer().GetAnonymousVolumes()) != 1 {
 			t.Errorf("the waiting task has the status %v", status)
 		}
-		time.Sleep(2 * time.Second)
-		if len(engine.Running()) != 1 {
-			t.Error("the task still waits")
+		if len(engine.Running()) != 0 {
+			t.Error("the task runs")
 		}
 	})
 }

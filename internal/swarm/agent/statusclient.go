@@ -28,7 +28,7 @@ var errStatusStreamEnded = errors.New("the manager has ended the stream")
 type statusClient struct {
 	conn   grpc.ClientConnInterface
 	stream skepv1.Statuses_ReportClient // nil if none is open
-	// callsOnly is set if the managers are Docker's, or of an older release.
+	// callsOnly is set if the managers are Docker's.
 	callsOnly bool
 }
 

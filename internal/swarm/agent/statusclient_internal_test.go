@@ -23,13 +23,13 @@ import (
 type statusServer struct {
 	skepv1.UnimplementedStatusesServer
 	swarmv1.UnimplementedDispatcherServer
-	older bool // it has no streams
-	seen  chan string
+	isDocker bool // it has no streams
+	seen     chan string
 }
 
 func (s *statusServer) Report(stream skepv1.Statuses_ReportServer) error {
 	s.seen <- "open"
-	if s.older {
+	if s.isDocker {
 		return s.UnimplementedStatusesServer.Report(stream)
 	}
 	for first := true; ; first = false {
@@ -95,14 +95,14 @@ func (s *statusServer) report(t *testing.T, tasks ...string) (seen []string, fai
 }
 
 func TestReportStatuses_shareAStreamUntilAPause(t *testing.T) {
-	for older, want := range map[bool][]string{
+	for isDocker, want := range map[bool][]string{
 		false: {"open", "a", "b", "close", "open", "c"},
 		true:  {"open", "call a", "call b", "call c"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			got, err := (&statusServer{older: older}).report(t, "a", "b", "pause", "c")
+			got, err := (&statusServer{isDocker: isDocker}).report(t, "a", "b", "pause", "c")
 			if err != nil || !slices.Equal(got, want) {
-				t.Errorf("with an older manager: %v: got %q, %v, want %q", older, got, err, want)
+				t.Errorf("with a manager of Docker: %v: got %q, %v, want %q", isDocker, got, err, want)
 			}
 		})
 	}

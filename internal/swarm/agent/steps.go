@@ -356,7 +356,7 @@ func (w *worker) prepareTask(ctx context.Context, c *taskState, t *swarmv1.Task)
 		return err
 	})
 	if needed, ok := errors.AsType[*executor.NewVolumesError](err); ok {
-		return w.awaitReplacement(ctx, c, t, needed.Volumes)
+		return w.awaitReplacement(ctx, c, needed.Volumes)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -364,27 +364,19 @@ func (w *worker) prepareTask(ctx context.Context, c *taskState, t *swarmv1.Task)
 	return err
 }
 
-// replacementTimeout is how long a task waits for the leader to replace it, after it has reported new volumes.
-const replacementTimeout = 30 * time.Second
-
 // awaitReplacement reports the new volumes of a task that is away from the home of its stack. The leader then stops the
-// task, which cancels ctx. A leader of an earlier release does not, so the task gets its volumes here in the end.
-func (w *worker) awaitReplacement(ctx context.Context, c *taskState, t *swarmv1.Task, volumes map[string]string) error {
-	report := func(volumes map[string]string) {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		known := &swarmv1.ContainerStatus{AnonymousVolumes: volumes}
-		w.setStatus(c, c.status.GetState(), c.status.GetMessage(), stepResult{container: known})
-	}
-	report(volumes)
-	if err := backoff.Sleep(ctx, replacementTimeout); err != nil {
-		return err
-	}
-	report(nil)
-	t, notes := swarmv1.Shallow(t), extension.NotesOf(t)
-	notes.AwayFromHome = false
-	extension.SetNotes(t, notes)
-	return w.prepareTask(ctx, c, t)
+// task, which cancels ctx.
+func (w *worker) awaitReplacement(ctx context.Context, c *taskState, volumes map[string]string) error {
+	w.reportVolumes(c, volumes)
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func (w *worker) reportVolumes(c *taskState, volumes map[string]string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	known := &swarmv1.ContainerStatus{AnonymousVolumes: volumes}
+	w.setStatus(c, c.status.GetState(), c.status.GetMessage(), stepResult{container: known})
 }
 
 // reportData updates the notice and the anonymous volumes in the status of a task that has a container. The managers

@@ -56,7 +56,6 @@ func accessTable() map[string]access {
 		"Heartbeats/Exchange":             forNodes,
 		"Statuses/Report":                 forNodes,
 		"NodeVolumes/Check":               forNodes,
-		"NodeVolumes/Leases":              forNodes,
 		"NodeVolumes/RenewLeases":         forNodes,
 		"NodeVolumes/Removed":             forNodes,
 		"Images/IsUnused":                 forNodes,

@@ -55,18 +55,6 @@ func (s *nodeVolumes) Removed(
 	})
 }
 
-func (s *nodeVolumes) Leases(ctx context.Context, _ *skepv1.LeasesRequest) (*skepv1.LeasesResponse, error) {
-	if err := s.catchUp(ctx); err != nil {
-		return nil, status.Error(codes.Unavailable, err.Error())
-	}
-	answer := tasksite.LeasesFor(s.store.View(), rpc.CallerFrom(ctx).NodeID)
-	// The leader would not learn of this renewal, and the caller's release may ignore the length.
-	for _, l := range answer.GetHeld() {
-		l.Valid = l.GetValid() && l.GetLengthNanoseconds() == 0
-	}
-	return answer, nil
-}
-
 // RenewLeases notes the question before it reads the state. So the leader knows of each renewal from before a revocation.
 //
 // A manager that has just lost the leadership could catch up through the next leader, which knows nothing of the question. It

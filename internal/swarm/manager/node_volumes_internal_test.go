@@ -51,10 +51,3 @@ func TestRenewLeases_failsIfTheLeadershipEndsMeanwhile(t *testing.T) {
 		t.Errorf("the answer is %v", answer)
 	}
 }
-
-func TestLeases_renewsNoLeaseWithALengthOfItsOwn(t *testing.T) {
-	answer, err := withShortLease(t).Leases(t.Context(), &skepv1.LeasesRequest{})
-	if err != nil || answer.GetHeld()[0].GetValid() {
-		t.Errorf("the answer is %v, %v", answer, err)
-	}
-}

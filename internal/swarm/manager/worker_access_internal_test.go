@@ -96,7 +96,7 @@ func (s *twoWorkers) wantNothingReceived(w *testWorker, ownTask string) {
 		check(s.t, err)
 		follow, err := skepv1.NewNetworksClient(w.conn).Follow(s.ctx)
 		check(s.t, err)
-		check(s.t, follow.Send(&skepv1.FollowRequest{}))
+		check(s.t, follow.Send(&skepv1.FollowRequest{Patient: true, Compact: true}))
 		look, err := skepv1.NewNetworksClient(w.conn).Look(s.ctx, &skepv1.LookRequest{})
 		check(s.t, err)
 		return bytes.Join([][]byte{

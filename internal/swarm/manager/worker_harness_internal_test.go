@@ -102,11 +102,7 @@ func (s *twoWorkers) join(addr string) *testWorker {
 func (s *twoWorkers) describe(w *testWorker, hostname, keyOwner string) *swarmv1.Node {
 	s.t.Helper()
 	d := &swarmv1.NodeDescription{Hostname: hostname, Engine: &swarmv1.EngineDescription{
-		Plugins: []*swarmv1.PluginDescription{
-			{Type: "Engine API", Name: "none"},
-			{Type: "Network", Name: extension.CarrierSkep},
-			{Type: "Network key", Name: testKey(keyOwner)},
-		},
+		Plugins: extension.Capabilities{Skep: true, EngineAPI: "none", Networks: true, Key: testKey(keyOwner)}.Plugins(),
 	}}
 	request := &swarmv1.SessionRequest{SessionId: w.session, Description: d}
 	stream, err := swarmv1.NewDispatcherClient(w.conn).Session(s.ctx, request)

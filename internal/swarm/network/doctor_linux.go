@@ -112,8 +112,8 @@ func (r *networkView) compare(n *networkclient.Network) (wrong []string) {
 		count int
 	}{
 		{"containers", countDifferences(r.members, n.Members, sameMember)},
-		{"services", countDifferences(r.services, n.Services, sameService)},
-		{"nodes", countDifferences(r.hosts, n.Hosts, sameHost)},
+		{"services", countDifferences(r.services, n.Services, func(a, b *skepv1.Balanced) bool { return proto.Equal(a, b) })},
+		{"nodes", countDifferences(r.hosts, n.Hosts, func(a, b *skepv1.Host) bool { return proto.Equal(a, b) })},
 	} {
 		if kind.count > 0 {
 			wrong = append(wrong, fmt.Sprintf("%d %s differ from the store", kind.count, kind.name))
@@ -122,30 +122,10 @@ func (r *networkView) compare(n *networkclient.Network) (wrong []string) {
 	return wrong
 }
 
-// The node and the doctor may have asked different managers. The next three functions ignore the fields that those of
-// earlier releases do not set.
-
+// sameMember ignores the state of a task, which changes between two questions.
 func sameMember(a, b *skepv1.Member) bool {
 	b = proto.CloneOf(b)
 	b.Starting, b.Closed, b.Lost, b.Silent = a.GetStarting(), a.GetClosed(), a.GetLost(), a.GetSilent()
-	b.Stack, b.ResolvesToSelf = a.GetStack(), a.GetResolvesToSelf()
-	return proto.Equal(a, b)
-}
-
-func sameService(a, b *skepv1.Balanced) bool {
-	b = proto.CloneOf(b)
-	if a.GetCreated() == 0 || b.GetCreated() == 0 {
-		b.Stack, b.Created, b.ReservedNames = a.GetStack(), a.GetCreated(), a.GetReservedNames()
-	}
-	if a.Drain == nil || b.Drain == nil { // only earlier releases leave it out
-		b.Drain, b.Polled, b.BoundPorts = a.Drain, a.GetPolled(), a.GetBoundPorts()
-	}
-	return proto.Equal(a, b)
-}
-
-func sameHost(a, b *skepv1.Host) bool {
-	b = proto.CloneOf(b)
-	b.AnswersProbes = a.GetAnswersProbes()
 	return proto.Equal(a, b)
 }
 

@@ -51,8 +51,7 @@ func precedencesOf(m *skepv1.Member) (name, aliases precedence) {
 	return serviceName, taskHostname
 }
 
-// eachName calls do with each name of a member. Older managers send the aliases of a service
-// with its tasks, too. This is harmless, as the service itself takes precedence.
+// eachName calls do with each name of a member.
 func eachName(m *skepv1.Member, do func(name string, b nameOwner)) {
 	ofName, ofAliases := precedencesOf(m)
 	do(m.GetName(), nameOwner{member: m.GetId(), precedence: ofName})

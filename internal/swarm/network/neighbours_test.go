@@ -101,21 +101,18 @@ func TestCompare_countsWhatDiffersFromTheStore(t *testing.T) {
 	}
 }
 
-func TestCompare_acceptsAManagerOfAnEarlierRelease(t *testing.T) {
-	release := func(drain *string) *networkclient.Network {
+func TestCompare_ignoresOnlyTheStateOfTasks(t *testing.T) {
+	network := func(drain string, isClosed bool) *networkclient.Network {
 		n := spread(wgtypes.Key{1}, wgtypes.Key{2})
 		n.Services["web"] = virtual("web", 1)
-		if drain != nil {
-			n.Services["web"].Drain, n.Services["web"].Polled = drain, true
-			n.Members["a"].Closed, n.Hosts["own"].AnswersProbes = true, true
-		}
+		n.Services["web"].Drain = &drain
+		n.Members["a"].Closed = isClosed
 		return n
 	}
-	earlier, later := release(nil), release(new(""))
-	if got := slices.Concat(viewOf(earlier).compare(later), viewOf(later).compare(earlier)); len(got) > 0 {
-		t.Errorf("the releases differ: %q", got)
+	if got := viewOf(network("", false)).compare(network("", true)); len(got) > 0 {
+		t.Errorf("with a task that stops, the differences are %q", got)
 	}
-	if got := viewOf(later).compare(release(new("5"))); len(got) != 1 {
+	if got := viewOf(network("", false)).compare(network("5", false)); len(got) != 1 {
 		t.Errorf("with another skep.drain, the differences are %q", got)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/resource"
 )
 
-// The last backup is recorded in one of SwarmKit's resources, which older releases keep without reading it.
+// The last backup is recorded in one of SwarmKit's resources.
 const (
 	backupKind   = "skep.backup"
 	backupRecord = backupKind + "/last"

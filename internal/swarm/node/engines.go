@@ -35,8 +35,6 @@ type EngineAPI struct {
 	Access string
 	// MovesVolumes is set if managers can copy volumes from and to this node.
 	MovesVolumes bool
-	// Multiplexes is set if Serve accepts HTTP/2.
-	Multiplexes bool
 	// Serve serves connections from managers until ctx is done; see [tunnel.Conn]. It is nil without
 	// access.
 	Serve func(ctx context.Context, managers net.Listener)

@@ -40,8 +40,5 @@ func (n *Node) CheckContainer(ctx context.Context, r *skepv1.CheckRequest) (*ske
 	answer, err := skepv1.NewAttachmentsClient(conn).Check(ctx, r)
 	code := status.Code(err)
 	done(code != codes.Unavailable && code != codes.DeadlineExceeded)
-	if code == codes.Unimplemented { // an older leader stops the duplicate after it has started
-		return &skepv1.CheckResponse{}, nil
-	}
 	return answer, err
 }

@@ -357,13 +357,11 @@ func (m *membership) describeNode(ctx context.Context) (*swarmv1.NodeDescription
 		d.Engine = &swarmv1.EngineDescription{}
 	}
 	access := m.node.components.EngineAPI.Access
-	can := extension.Capabilities{Skep: true, CanManage: true, RunOptions: true, Socket: true, EngineAPI: access}
+	can := extension.Capabilities{Skep: true, EngineAPI: access}
 	can.MovesVolumes = m.node.components.EngineAPI.MovesVolumes
-	can.Multiplexes = m.node.components.EngineAPI.Multiplexes
 	if networks := m.node.components.Networks; networks != nil {
 		can.Networks, can.TunnelAddress = true, m.dataPathAddress()
 		can.Key, can.OtherKey = networks.Keys()
-		can.Probes = true
 	}
 	d.Engine.Plugins = append(d.Engine.Plugins, can.Plugins()...)
 	d.Engine.Plugins = append(d.Engine.Plugins, extension.SubnetPlugins(m.machineSubnets())...)

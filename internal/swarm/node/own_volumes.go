@@ -6,12 +6,9 @@ import (
 	"sync/atomic"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/agent/lease"
 )
 
 // CheckVolume asks the managers about a volume of this node.
@@ -42,22 +39,13 @@ func (n *Node) Leases(ctx context.Context) (*skepv1.LeasesResponse, error) {
 		return nil, ErrNotReady
 	}
 	var first atomic.Pointer[skepv1.LeasesResponse]
-	var sawOld atomic.Bool
 	m.callAll(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
-		managers := skepv1.NewNodeVolumesClient(conn)
-		answer, err := managers.RenewLeases(ctx, &skepv1.LeasesRequest{})
-		if status.Code(err) == codes.Unimplemented { // that manager or its leader is older than 0.5.0
-			answer, err = managers.Leases(ctx, &skepv1.LeasesRequest{})
-		}
+		answer, err := skepv1.NewNodeVolumesClient(conn).RenewLeases(ctx, &skepv1.LeasesRequest{})
 		first.CompareAndSwap(nil, answer)
-		sawOld.CompareAndSwap(false, status.Code(err) == codes.Unimplemented)
 		return err
 	}, func(*swarmv1.Peer) {})
-	switch {
-	case first.Load() != nil:
-		return first.Load(), nil
-	case sawOld.Load():
-		return nil, lease.ErrOldManagers
+	if answer := first.Load(); answer != nil {
+		return answer, nil
 	}
 	return nil, errors.New("it reaches no manager that has a leader")
 }

@@ -30,7 +30,7 @@ func drainNode(ctx context.Context, t *target) (*plan, error) {
 	if t.view.ManagedBySkep() {
 		status, err = t.api.PlanDrain(ctx, n.ID, false)
 	}
-	if err != nil && !errors.Is(err, skepclient.ErrTooOld) {
+	if err != nil && !errors.Is(err, skepclient.ErrNoRoute) {
 		p.Refused = "The managers cannot be asked what a drain would do: " + sentenceOf(err)
 		return p, nil
 	}

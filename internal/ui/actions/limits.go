@@ -156,7 +156,7 @@ func capacityText(nodes []*model.Node) string {
 // resourceRisks says why the tasks of a service would not run with other resources.
 func (t *target) resourceRisks(ctx context.Context, nodes []*model.Node, serviceID string, next resources) (risks []string) {
 	answer, err := t.api.FitWith(ctx, serviceID, next.cpuReservation, next.memoryReservation)
-	if err != nil && !errors.Is(err, skepclient.ErrTooOld) {
+	if err != nil && !errors.Is(err, skepclient.ErrNoRoute) {
 		risks = append(risks, "The managers cannot be asked whether the tasks would fit: "+sentenceOf(err))
 	}
 	if answer.Waiting > 0 {

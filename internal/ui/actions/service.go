@@ -99,7 +99,7 @@ func (t *target) roomText(ctx context.Context, serviceID string) string {
 		}
 	}
 	switch {
-	case errors.Is(err, skepclient.ErrTooOld):
+	case errors.Is(err, skepclient.ErrNoRoute):
 		return "Tasks for which no node has room wait."
 	case err != nil:
 		return "The managers cannot be asked where there is room: " + sentenceOf(err)

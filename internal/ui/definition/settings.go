@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -100,17 +99,13 @@ func (s settings) program(c *swarmv1.ContainerSpec) []Row {
 	return rows
 }
 
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
 // commandLine returns arguments as a shell would need them.
 func commandLine(args []string) string {
-	words := slices.Clone(args)
-	for i, word := range words {
-		if !plainWord.MatchString(word) {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
+	quoted := make([]string, len(args))
+	for i, word := range args {
+		quoted[i] = words.Quote(word)
 	}
-	return strings.Join(words, " ")
+	return strings.Join(quoted, " ")
 }
 
 // pairs returns the sorted entries of a map as NAME=VALUE.

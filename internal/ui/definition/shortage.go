@@ -59,7 +59,7 @@ func (s *Source) Shortage(ctx context.Context, service *model.Service, waiting [
 		}
 	}
 	answer, err := s.api.Fit(ctx, service.ID, ids...)
-	if err != nil && !errors.Is(err, skepclient.ErrTooOld) {
+	if err != nil && !errors.Is(err, skepclient.ErrNoRoute) {
 		return &Shortage{Task: waiting[0], Problem: err.Error()}
 	}
 	if len(answer.Nodes) == 0 {

@@ -38,8 +38,8 @@ func (s *session) readEngines(ctx context.Context) error {
 	engines, err := s.api.Engines(ctx)
 	var problem string
 	switch {
-	case errors.Is(err, skepclient.ErrTooOld):
-		problem = "The nodes are not shown, because this manager is older than skep ui. Upgrade skep manage."
+	case errors.Is(err, skepclient.ErrNoRoute):
+		problem = "The nodes are not shown, because this manager is not skep manage."
 	case errdefs.IsPermissionDenied(err):
 		problem = "The nodes are not shown, because the manager denies GET " + info.EnginesPath +
 			". Allow it in the authorization plugin."

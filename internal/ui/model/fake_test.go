@@ -21,6 +21,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/model/snapshot"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/testing/leaktest"
@@ -132,6 +133,9 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		"/secrets": func() any { return f.secrets }, "/configs": func() any { return f.configs },
 		"/containers/json": func() any { return f.chosenContainers(r) }, "/networks": func() any { return f.networks },
 		"/volumes": func() any { return map[string]any{"Volumes": f.volumes} },
+	}
+	if watch != nil || routes != nil {
+		answers[access.SelfPath] = func() any { return nil } // the socket has no user
 	}
 	if f.statuses != nil {
 		answers[volumestatus.Path] = func() any { return f.statuses }

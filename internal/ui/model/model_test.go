@@ -170,7 +170,7 @@ func TestModel_keepsTheLastViewWhileTheAPIIsAway(t *testing.T) {
 func TestModel_followsTheStreamOfSkepsManagers(t *testing.T) {
 	f := shop(t)
 	lines := make(chan string)
-	f.set(func() { f.watch, f.header = lines, "skep/0.1.0 (linux)" })
+	f.set(func() { f.watch, f.header = lines, "skep/1.2.3 (linux)" })
 	feed := f.follow()
 	say := func(text string) {
 		t.Helper()
@@ -189,7 +189,7 @@ func TestModel_followsTheStreamOfSkepsManagers(t *testing.T) {
 	}
 	say(`{"Complete":true}`)
 	v := await(t, feed, func(v *model.View) bool { return len(v.Services) == 1 })
-	if v.Server != "skep 0.1.0" || !v.Nodes[0].Leader || v.Services[0].Running != 0 || v.Services[0].Desired != 1 || v.Services[0].Tasks[0].Name != "web.n1" || len(v.Secrets) != 1 {
+	if v.Server != "skep 1.2.3" || !v.Nodes[0].Leader || v.Services[0].Running != 0 || v.Services[0].Desired != 1 || v.Services[0].Tasks[0].Name != "web.n1" || len(v.Secrets) != 1 {
 		t.Errorf("view: %+v, service: %+v", v, v.Services[0])
 	}
 	say(`{"Task":{"ID":"t","Version":{"Index":2},"ServiceID":"s","NodeID":"n","DesiredState":"running","Status":{"State":"running"}}}`)
@@ -210,7 +210,7 @@ func TestModel_followsTheStreamOfSkepsManagers(t *testing.T) {
 func TestModel_showsTheEnginesOfSkepManage(t *testing.T) {
 	f := newFakeAPI(t)
 	f.set(func() {
-		f.header = "skep/0.1.0 (linux)"
+		f.header = "skep/1.2.3 (linux)"
 		f.info.SystemStatus = [][2]string{{"Role", "primary"}}
 		f.engines = respond(http.StatusOK, `[
 			{"ID": "A", "Name": "n1", "Addr": "10.0.0.1:2375", "Status": "Healthy", "ServerVersion": "29.0.0",
@@ -241,7 +241,7 @@ func respond(status int, body string) http.HandlerFunc {
 
 func TestModel_saysWhySkepManageListsNoEngines(t *testing.T) {
 	for status, advice := range map[int]string{
-		http.StatusNotFound:  "Upgrade skep manage",
+		http.StatusNotFound:  "is not skep manage",
 		http.StatusForbidden: "authorization plugin",
 	} {
 		f := newFakeAPI(t)

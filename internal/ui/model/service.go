@@ -146,7 +146,7 @@ func (c *cluster) fullService(s *serviceState) *Service {
 		}
 	}
 	out.History = c.historyOf(s)
-	out.Stopped = out.Stopped && out.Running == 0 // older managers ignore the label
+	out.Stopped = out.Stopped && out.Running == 0 // its tasks may still be stopping
 	if out.Stopped {
 		out.Desired = 0
 		s.expires = time.Time{}

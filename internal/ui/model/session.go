@@ -154,7 +154,7 @@ func (s *session) identify(ctx context.Context, api identity) (identity, error) 
 	case api.info.Swarm.ControlAvailable:
 		api.kind = Swarm
 		var server string
-		if api.watch, server, err = s.api.Watch(ctx); err != nil && !errors.Is(err, skepclient.ErrTooOld) {
+		if api.watch, server, err = s.api.Watch(ctx); err != nil && !errors.Is(err, skepclient.ErrNoRoute) {
 			return api, fmt.Errorf("watch the swarm: %w", err)
 		}
 		if manyEngines = api.watch != nil; manyEngines {

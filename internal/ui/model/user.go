@@ -2,12 +2,10 @@ package model
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/containerd/errdefs"
 
-	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
 )
 
@@ -15,8 +13,8 @@ import (
 func (s *session) readUser(ctx context.Context) (*access.User, error) {
 	u, err := s.api.Self(ctx)
 	switch {
-	case errors.Is(err, skepclient.ErrTooOld), errdefs.IsPermissionDenied(err):
-		return nil, nil // an older release, or an authorization plugin that does not know the route
+	case errdefs.IsPermissionDenied(err):
+		return nil, nil // an authorization plugin may not know the route
 	case err != nil:
 		return nil, fmt.Errorf("read the user's role: %w", err)
 	case u.IsAdmin():

@@ -123,7 +123,7 @@ func (p *Poller[T]) ask(ctx context.Context) Answer[T] {
 	switch {
 	case err == nil:
 		answer.Value = value
-	case errors.Is(err, skepclient.ErrTooOld), errdefs.IsPermissionDenied(err):
+	case errors.Is(err, skepclient.ErrNoRoute), errdefs.IsPermissionDenied(err):
 		answer.IsUnsupported = true
 	case ctx.Err() != nil:
 		answer.Failure = "no answer within " + p.timeout.String()

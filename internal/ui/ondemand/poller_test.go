@@ -86,7 +86,7 @@ func TestPoller_dropsTheValueAfterAFailure(t *testing.T) {
 }
 
 func TestPoller_rarelyAsksAServerWithoutTheRoute(t *testing.T) {
-	for _, refusal := range []error{skepclient.ErrTooOld, errdefs.ErrPermissionDenied} {
+	for _, refusal := range []error{skepclient.ErrNoRoute, errdefs.ErrPermissionDenied} {
 		synctest.Test(t, func(t *testing.T) {
 			p, count := start(t, 5*time.Second, func(context.Context, int32) error { return refusal })
 			keepOpen(p, 90*time.Second)

@@ -274,7 +274,7 @@ func TestShortage_showsTheAnswerOfTheManagersWithRemedies(t *testing.T) {
 func TestShortage_predictsNothingWithoutAnAnswer(t *testing.T) {
 	d := newDefinedService(t, plainSpec)
 	d.pending(noNodeForWeb)
-	d.fitErr = skepclient.ErrTooOld
+	d.fitErr = skepclient.ErrNoRoute
 	d.want(webPage, noNodeForWeb, "!What the nodes lack")
 	d.fitErr = errors.New("no leader")
 	d.want(webPage, "The managers cannot be asked now. no leader")

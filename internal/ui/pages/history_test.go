@@ -64,7 +64,6 @@ func TestHistory_isOptional(t *testing.T) {
 		answer, want string
 	}{
 		"Docker":       {answer: "{}"},
-		"older skep":   {isSkep: true},
 		"no deploys":   {true, "{}", "No deploy is recorded"},
 		"wrong answer": {true, "<", "The history cannot be read"},
 	} {

@@ -94,7 +94,7 @@ func TestLive_sendsAPageOnlyIfItHasChanged(t *testing.T) {
 			t.Errorf("after a change of another service, the page receives %v", m)
 		}
 		feed.set(withTask(v, v.Services[0].Tasks[0].ID))
-		if m := s.next(); first.has("&lt;1 min") || !m.has("&lt;1 min") {
+		if m := s.next(); first.has("&lt;1m") || !m.has("&lt;1m") {
 			t.Errorf("after the restart of a task, the page receives %v", m)
 		}
 	})
@@ -106,7 +106,7 @@ func TestLive_keepsAgesCurrent(t *testing.T) {
 		h := New(newFakeFeed(v), Options{})
 		s := open(t, h, liveAddress(t, h, "/secrets"))
 		defer s.stop()
-		for _, want := range []string{">&lt;1 min<", ">1 min<"} {
+		for _, want := range []string{">&lt;1m<", ">1m<"} {
 			if m := s.next(); !m.has(want) {
 				t.Errorf("the page has no %s: %v", want, m)
 			}

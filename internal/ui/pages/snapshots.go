@@ -64,7 +64,7 @@ func (h *handler) mayListSnapshots(v *model.View) bool {
 type snapshotList struct {
 	Stack   string
 	Rows    []snapshot.Summary // newest first
-	Swarm   string             // the ID of this swarm; "" if the managers are too old to name it
+	Swarm   string             // the ID of this swarm
 	Read    time.Time
 	Problem string // why the repository cannot be read
 }

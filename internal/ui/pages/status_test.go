@@ -151,7 +151,7 @@ func TestPages_sayThatAStatusIsUnconfirmed(t *testing.T) {
 
 func TestPages_workWithoutTheRouteOfTheStatus(t *testing.T) {
 	v, _ := protectedShop()
-	h := withStatus(t, v, nil, skepclient.ErrTooOld)
+	h := withStatus(t, v, nil, skepclient.ErrNoRoute)
 	for _, path := range []string{"/", "/stacks", "/stacks/shop", "/nodes"} {
 		w := get(t, h, path)
 		wantInPage(t, w, http.StatusOK, "</main>")

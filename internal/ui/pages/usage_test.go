@@ -91,7 +91,7 @@ func TestOverview_hasTheFindingsOfTheDoctor(t *testing.T) {
 		body, state string
 		want        []string
 	}{
-		"no faults": {200, `{"Nodes":[{}]}`, "ready", []string{"No problems found", "every 1 min"}},
+		"no faults": {200, `{"Nodes":[{}]}`, "ready", []string{"No problems found", "every 1m"}},
 		"a failure": {500, `{"message":"no store"}`, "ready", []string{">1 problem<", "examination failed", "no store"}},
 		"faults": {200, faults, "down", []string{
 			">3 problems<", "The &lt;b&gt;disk&lt;/b&gt; is full.", "Free space.", "says skep doctor", "Start the machine.",

@@ -93,11 +93,7 @@ var copyOrigins = map[localvolume.CopyOrigin]string{
 func copyNames(copies []*volumestatus.Copy) []string {
 	var names []string
 	for _, c := range copies {
-		origin := copyOrigins[c.Origin]
-		if c.Rival {
-			origin = " (may be current)"
-		}
-		names = append(names, c.Node.String()+origin)
+		names = append(names, c.Node.String()+copyOrigins[c.Origin])
 	}
 	return words.First(names, manyCopies)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -50,17 +51,12 @@ func functions() template.FuncMap {
 	}
 }
 
-// age returns a duration in one unit.
+// age is words.Age without seconds, for which pages would change all the time.
 func age(d time.Duration) string {
-	switch {
-	case d < time.Minute:
-		return "<1 min"
-	case d < time.Hour:
-		return fmt.Sprintf("%d min", int(d.Minutes()))
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%d h", int(d.Hours()))
+	if d < time.Minute {
+		return "<1m"
 	}
-	return fmt.Sprintf("%d days", int(d.Hours()/24))
+	return words.Age(d)
 }
 
 // ago returns an element with the time since t.

@@ -13,10 +13,10 @@ import (
 
 func TestWords(t *testing.T) {
 	for i, tc := range []struct{ got, want string }{
-		{age(-time.Hour), "<1 min"}, // the machine's clock is ahead
-		{age(59 * time.Minute), "59 min"},
-		{age(47 * time.Hour), "47 h"},
-		{age(48 * time.Hour), "2 days"},
+		{age(-time.Hour), "<1m"}, // the machine's clock is ahead
+		{age(59 * time.Minute), "59m"},
+		{age(47 * time.Hour), "47h"},
+		{age(48 * time.Hour), "2d"},
 		{count(1234567), "1,234,567"},
 		{count(-12), "-12"},
 		{plural(1, "task", "tasks"), "1 task"},

@@ -1,9 +1,12 @@
 package streams
 
 import (
+	"image/color"
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/charmbracelet/x/ansi"
 )
 
 // part is text of one style. The style is names of CSS classes: bold, dim, italic, underline, and
@@ -19,30 +22,40 @@ func parseANSI(text string) []part {
 	text = strings.TrimRight(text, "\r")
 	// Programs return to the start of a line to show progress. A terminal keeps what comes last.
 	text = text[strings.LastIndexByte(text, '\r')+1:]
+	if !strings.Contains(text, "\x1b") { // most lines
+		return appendText(nil, text, style{})
+	}
 	var parts []part
 	var now style
-	add := func(s string) {
-		s = strings.Map(printable, strings.ToValidUTF8(s, "\uFFFD"))
-		if s == "" {
-			return
-		}
-		if last := len(parts) - 1; last >= 0 && parts[last].Style == now.String() {
-			parts[last].Text += s
-			return
-		}
-		parts = append(parts, part{s, now.String()})
+	var plain strings.Builder
+	parser := ansi.GetParser()
+	defer ansi.PutParser(parser)
+	parser.SetHandler(ansi.Handler{
+		Print:   func(r rune) { plain.WriteRune(r) },
+		Execute: func(control byte) { plain.WriteRune(rune(control)) },
+		HandleCsi: func(command ansi.Cmd, codes ansi.Params) {
+			if command == 'm' {
+				parts = appendText(parts, plain.String(), now)
+				plain.Reset()
+				now = now.with(codes)
+			}
+		},
+	})
+	parser.Parse([]byte(strings.ToValidUTF8(text, "\uFFFD")))
+	return appendText(parts, plain.String(), now)
+}
+
+// appendText adds the printable characters of a text, to the last part if that has the same style.
+func appendText(parts []part, text string, s style) []part {
+	text = strings.Map(printable, strings.ToValidUTF8(text, "\uFFFD"))
+	if text == "" {
+		return parts
 	}
-	for {
-		before, after, found := strings.Cut(text, "\x1b")
-		add(before)
-		if !found {
-			return parts
-		}
-		var codes string
-		if codes, text = cutEscape(after); codes != "" {
-			now = now.with(codes)
-		}
+	if last := len(parts) - 1; last >= 0 && parts[last].Style == s.String() {
+		parts[last].Text += text
+		return parts
 	}
+	return append(parts, part{text, s.String()})
 }
 
 // printable removes control characters, and those that change the direction of the text around them.
@@ -51,44 +64,6 @@ func printable(r rune) rune {
 		return r
 	}
 	return -1
-}
-
-// cutEscape returns the text after an escape sequence, whose escape character is gone already. codes is
-// not empty if it sets a style.
-func cutEscape(text string) (codes, rest string) {
-	if text == "" {
-		return "", ""
-	}
-	switch text[0] {
-	case '[':
-		end := strings.IndexFunc(text[1:], func(r rune) bool { return r < ' ' || r >= '@' })
-		if end < 0 {
-			return "", ""
-		}
-		end++
-		if text[end] == 'm' {
-			return text[1:end] + ";", text[end+1:]
-		}
-		if text[end] < ' ' || text[end] > '~' {
-			return "", text[end:]
-		}
-		return "", text[end+1:]
-	case ']', 'P', '_', '^': // a string, such as a title or a link; it ends with a bell, or with ESC \
-		end := strings.IndexAny(text, "\a\x1b")
-		if end < 0 {
-			return "", ""
-		}
-		if text[end] == '\x1b' {
-			return "", strings.TrimPrefix(text[end+1:], `\`)
-		}
-		return "", text[end+1:]
-	case '(', ')':
-		return "", text[min(2, len(text)):]
-	}
-	if text[0] >= 0x80 || text[0] < ' ' {
-		return "", text
-	}
-	return "", text[1:]
 }
 
 // style is what colour codes have set. Colours are 1 more than their number, so that 0 is none.
@@ -116,15 +91,13 @@ func (s style) String() string {
 	return strings.Join(classes, " ")
 }
 
-// with returns the style after codes such as "1;31;".
-func (s style) with(codes string) style {
-	var all []int
-	for c := range strings.SplitSeq(strings.TrimSuffix(strings.ReplaceAll(codes, ":", ";"), ";"), ";") {
-		n, _ := strconv.Atoi(c) // an empty code is 0
-		all = append(all, n)
+// with returns the style after some codes.
+func (s style) with(codes ansi.Params) style {
+	if len(codes) == 0 {
+		return style{}
 	}
-	for i := 0; i < len(all); i++ {
-		switch c := all[i]; {
+	for i := 0; i < len(codes); i++ {
+		switch c := codes[i].Param(0); {
 		case c == 0:
 			s = style{}
 		case c == 1:
@@ -158,57 +131,18 @@ func (s style) with(codes string) style {
 		case c == 49:
 			s.bg = 0
 		case c == 38 || c == 48:
-			colour, used := extendedColour(all[i+1:])
-			if i += used; c == 38 {
-				s.fg = colour + 1
+			var given color.Color
+			used := ansi.ReadStyleColor(codes[i:], &given)
+			if used == 0 || given == nil {
+				return s
+			}
+			i += used - 1
+			if nearest := int(ansi.Convert16(given)) + 1; c == 38 {
+				s.fg = nearest
 			} else {
-				s.bg = colour + 1
+				s.bg = nearest
 			}
 		}
 	}
 	return s
-}
-
-// extendedColour returns the nearest of 16 colours to one of 256, or to one of red, green and blue, and
-// how many codes it has read.
-func extendedColour(codes []int) (colour, used int) {
-	switch {
-	case len(codes) >= 2 && codes[0] == 5:
-		n := codes[1]
-		switch {
-		case n < 0 || n > 255:
-			return 7, 2
-		case n < 16:
-			return n, 2
-		case n >= 232:
-			grey := (n-232)*10 + 8
-			return nearest(grey, grey, grey), 2
-		}
-		n -= 16
-		return nearest(n/36*51, n/6%6*51, n%6*51), 2
-	case len(codes) >= 4 && codes[0] == 2:
-		return nearest(codes[1], codes[2], codes[3]), 4
-	}
-	return 7, len(codes)
-}
-
-// nearest returns the one of 16 colours that is most like red, green and blue from 0 to 255.
-func nearest(r, g, b int) int {
-	brightest := max(r, g, b)
-	if brightest < 64 {
-		return 0
-	}
-	colour := 0
-	for i, c := range []int{r, g, b} {
-		if c > brightest/2 {
-			colour |= 1 << i
-		}
-	}
-	switch {
-	case colour == 7 && brightest < 150:
-		return 8
-	case brightest > 210:
-		return colour + 8
-	}
-	return colour
 }

@@ -88,7 +88,7 @@ func (c *Client) judgePrevious(ctx context.Context, s *swarmv1.Service) error {
 }
 
 // fallsBackToPrevious reports whether spec asks for automatic rollbacks while only the previous spec is known to work.
-// Without that spec the request cannot be met, and leaders of older releases would not drop it.
+// Without that spec the request cannot be met.
 func fallsBackToPrevious(s *swarmv1.Service, spec *swarmv1.ServiceSpec) bool {
 	state := s.GetUpdateStatus().GetState()
 	unfinished := state == swarmv1.UpdateStatus_UPDATING || state == swarmv1.UpdateStatus_PAUSED

@@ -19,7 +19,7 @@ import (
 )
 
 // Registry has all users and their CA. It is stored as JSON in a single resource of SwarmKit, so that a new grant is
-// checked against all others and stored in one step. Older releases keep the resource without reading it.
+// checked against all others and stored in one step.
 type Registry struct {
 	// CA is nil until the first certificate is requested. It must never be part of a response.
 	CA    *CA      `json:",omitempty"`

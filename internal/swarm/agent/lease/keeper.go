@@ -41,9 +41,6 @@ const (
 	electionTimeout = 15 * time.Second
 )
 
-// ErrOldManagers means that no manager has answered, and that one is too old to know of leases.
-var ErrOldManagers = errors.New("the managers do not support leases")
-
 // Config configures a Keeper. Engine, Probe, DescriptionChanged, Findings and Panics may be nil.
 type Config struct {
 	// Ask returns a manager's answer, from a state that is not older than the call.
@@ -202,9 +199,6 @@ func (k *Keeper) Read(ctx context.Context) error {
 	}
 	if k.shortest() < shortest {
 		k.shortened.Notify()
-	}
-	if errors.Is(err, ErrOldManagers) {
-		k.isIdle.Store(!hasLeases(k.answer.Load()))
 	}
 	k.vouched.save()
 	return errors.Join(err, k.save())

@@ -142,11 +142,10 @@ func TestStart_afterABootNeedsTheManagers(t *testing.T) {
 		failure          error
 		starts, isFenced bool
 	}{
-		"no answer":    {failure: errors.New("no leader")},
-		"revoked":      {answer: &skepv1.LeasesResponse{Held: leases(false)}},
-		"held":         {answer: &skepv1.LeasesResponse{Held: leases(true)}, starts: true, isFenced: true},
-		"free":         {answer: &skepv1.LeasesResponse{FreeTaskIds: []string{"db"}}, starts: true},
-		"old managers": {failure: lease.ErrOldManagers, starts: true},
+		"no answer": {failure: errors.New("no leader")},
+		"revoked":   {answer: &skepv1.LeasesResponse{Held: leases(false)}},
+		"held":      {answer: &skepv1.LeasesResponse{Held: leases(true)}, starts: true, isFenced: true},
+		"free":      {answer: &skepv1.LeasesResponse{FreeTaskIds: []string{"db"}}, starts: true},
 	} {
 		onMachine(t, func(t *testing.T, m *machine) {
 			m.answer = c.answer

@@ -27,7 +27,7 @@ import (
 // anyName stands in the paths of operations that have their volumes in the query.
 const anyName = "volumes"
 
-// tokensQuery returns the parameters tokens and inner. Older nodes ignore inner, and copy its data all the same.
+// tokensQuery returns the parameters tokens and inner.
 func tokensQuery(tokens map[string]string) url.Values {
 	names, outer, inner := slices.Collect(maps.Keys(tokens)), map[string]string{}, map[string]string{}
 	for name, token := range tokens {
@@ -105,7 +105,7 @@ func (n Node) StageOlder(ctx context.Context, attempt, stack string, parts []loc
 func (n Node) CheckImport(ctx context.Context, attempt string, parts []localvolume.Part, mayBeUsed bool) error {
 	request := importRequest(opImportCheck, attempt, "", parts)
 	request.URL.RawQuery += "&used=" + strconv.FormatBool(mayBeUsed)
-	if err := n.call(ctx, request, nil); err != nil && !errors.Is(err, ErrUnsupported) {
+	if err := n.call(ctx, request, nil); err != nil {
 		return fmt.Errorf("cannot replace %s on node %s: %w", namesOf(parts), n.Name, err)
 	}
 	return nil
@@ -205,7 +205,7 @@ func (n Node) StandbyTime(ctx context.Context, s *localvolume.Standby) (at time.
 }
 
 // agreeOnBase sets the parameter base of a round. If the home has no index of the standby, it gets one from there.
-// agreeOnBase returns the bytes that this has sent. Between nodes that cannot do so, the round sends all data.
+// agreeOnBase returns the bytes that this has sent.
 func (r *relay) agreeOnBase(ctx context.Context, id string, query url.Values) (sent int64, err error) {
 	var base string
 	if err := r.to.call(ctx, newRequest(http.MethodPost, id, opStandbyBase, query), &base); err != nil {
@@ -213,16 +213,13 @@ func (r *relay) agreeOnBase(ctx context.Context, id string, query url.Values) (s
 	}
 	query.Set("base", PlainText(base))
 	var isKnown bool
-	switch err := r.from.call(ctx, newRequest(http.MethodPost, id, opKnowsBase, query), &isKnown); {
-	case isKnown, errors.Is(err, ErrUnsupported):
-		return 0, nil
-	case err != nil:
+	if err := r.from.call(ctx, newRequest(http.MethodPost, id, opKnowsBase, query), &isKnown); err != nil {
 		return 0, r.sourceError(err)
 	}
-	switch err := r.to.callWithin(ctx, copyTimeout, newRequest(http.MethodPost, id, opStandbySeed, query), &base); {
-	case errors.Is(err, ErrUnsupported):
+	if isKnown {
 		return 0, nil
-	case err != nil:
+	}
+	if err := r.to.callWithin(ctx, copyTimeout, newRequest(http.MethodPost, id, opStandbySeed, query), &base); err != nil {
 		return 0, r.targetError(err)
 	}
 	query.Set("base", PlainText(base))
@@ -246,25 +243,18 @@ func (n Node) InstallStandby(ctx context.Context, s *localvolume.Standby, how lo
 	query.Set("older", strconv.FormatBool(how.AsOlder))
 	query.Set("installs", strconv.Itoa(s.Installs))
 	query.Set("reports", "1")
-	var answer json.RawMessage
 	var installed localvolume.Installed
-	if err := n.callWithin(ctx, copyTimeout, newRequest(http.MethodPost, s.ID, opStandbyInstall, query), &answer); err != nil {
+	if err := n.callWithin(ctx, copyTimeout, newRequest(http.MethodPost, s.ID, opStandbyInstall, query), &installed); err != nil {
 		return installed, fmt.Errorf("cannot use the standby on node %s: %w", n.Name, explainUnsupported(err))
-	}
-	if json.Unmarshal(answer, &installed.Time) == nil { // release 0.4.0 reports only the time
-		return installed, nil
-	}
-	if err := json.Unmarshal(answer, &installed); err != nil {
-		return installed, fmt.Errorf("node %s has not said whether it has installed the standby", n.Name)
 	}
 	installed.Older = checkedOlder(installed.Older)
 	return installed, nil
 }
 
-// CheckInstall is localvolume.Standbys.CheckInstall for this node. A node before release 0.5.0 checks nothing.
+// CheckInstall is localvolume.Standbys.CheckInstall for this node.
 func (n Node) CheckInstall(ctx context.Context, s *localvolume.Standby) error {
 	err := n.call(ctx, newRequest(http.MethodPost, s.ID, opStandbyCheck, tokensQuery(s.Tokens)), nil)
-	if err != nil && !errors.Is(err, ErrUnsupported) {
+	if err != nil {
 		return fmt.Errorf("node %s cannot install the standby: %w", n.Name, err)
 	}
 	return nil
@@ -281,7 +271,7 @@ const leasesTimeout = 20 * time.Second
 // ReadLeases is localvolume.Standbys.ReadLeases for this node.
 func (n Node) ReadLeases(ctx context.Context, leaseID string) (report localvolume.LeaseReport, _ error) {
 	query := url.Values{"lease": {leaseID}}
-	if err := n.callWithin(ctx, leasesTimeout, newRequest(http.MethodPost, anyName, opLeases, query), &optional{&report}); err != nil {
+	if err := n.callWithin(ctx, leasesTimeout, newRequest(http.MethodPost, anyName, opLeases, query), &report); err != nil {
 		return report, fmt.Errorf("node %s has not confirmed the state of the lease: %w", n.Name, explainUnsupported(err))
 	}
 	return report, nil

@@ -205,7 +205,7 @@ func TestExportStandby_refusesBeforeItBegins(t *testing.T) {
 func TestCheckRepository_passesTheRequestAndTheError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, "n1")
-		wantError(t, m.CheckRepository(t.Context(), nil), "later release", false)
+		wantError(t, m.CheckRepository(t.Context(), nil), "needs skep with --engine-api full", false)
 		m.server.checkRepository = func(_ context.Context, request []byte) error {
 			return errdefs.ErrNotFound.WithMessage("no bucket " + string(request))
 		}

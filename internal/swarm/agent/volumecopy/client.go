@@ -34,8 +34,8 @@ const (
 	maxMessage = 500
 )
 
-// ErrUnsupported means that a node has no Server, or one that lacks the operation.
-var ErrUnsupported = errors.New("it runs without skep, or with a release that cannot copy volumes")
+// ErrUnsupported means that a node has no Server that managers may use.
+var ErrUnsupported = errors.New("it runs without skep, or without --engine-api full")
 
 // Node is the connection of a manager to a node's Server. The node is not trusted.
 type Node struct {
@@ -94,15 +94,12 @@ func (n Node) usage(ctx context.Context, volume string, query url.Values) (Usage
 
 // Install is localvolume.Engines.Install for this node.
 func (n Node) Install(ctx context.Context, volume, attempt string) (older string, err error) {
-	err = n.call(ctx, newRequest(http.MethodPost, volume, opInstall, attemptQuery(attempt)), &optional{&older})
+	err = n.call(ctx, newRequest(http.MethodPost, volume, opInstall, attemptQuery(attempt)), &older)
 	if err != nil {
 		return "", &localvolume.TargetError{Err: fmt.Errorf("cannot install volume %s on node %s: %w", volume, n.Name, err)}
 	}
 	return checkedOlder(map[string]string{volume: older})[volume], nil
 }
-
-// optional is an answer that older nodes do not give. Their response has no body.
-type optional struct{ answer any }
 
 // Discard is localvolume.Engines.Discard for this node.
 func (n Node) Discard(ctx context.Context, volume, attempt string) error {
@@ -145,12 +142,6 @@ func (n Node) callWithin(ctx context.Context, timeout time.Duration, r *http.Req
 	}
 	defer conn.Close()
 	resp, err := conn.roundTrip(r) //nolint:bodyclose // closing the connection does that, without reading the rest
-	if o, isOptional := answer.(*optional); isOptional && err == nil {
-		answer = o.answer
-		if resp.ContentLength == 0 {
-			answer = nil
-		}
-	}
 	if err == nil && answer != nil {
 		err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(answer)
 	}

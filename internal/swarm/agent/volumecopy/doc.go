@@ -25,14 +25,13 @@ import (
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
-// Prefix begins the paths of a Server, which continue with NAME/OPERATION. Nodes of earlier releases and stock
-// engines answer them with 403 or 404, which a Server never does.
+// Prefix begins the paths of a Server, which continue with NAME/OPERATION. Stock engines
+// answer them with 403 or 404, which a Server never does.
 const Prefix = "/skep/volume-data/"
 
-// The operations. Only opInspect and opUsage are a GET. Release 0.2.0 answers opInspect, opRetire, and all from
-// opFiles on with 501. The parameter tokens is a JSON map from the names of volumes to their tokens. The
-// parameter inner is the same for the paths inside of these. With aside=1, the files at a path may be set aside. With
-// defines=1, the manager gives the receiver's volumes their driver options.
+// The operations. Only opInspect and opUsage are a GET. The parameter tokens is a JSON map from the names of volumes to
+// their tokens. The parameter inner is the same for the paths inside of these. With aside=1, the files at a path may be set aside. Managers also
+// send defines=1 and reports=1, which nodes of the previous version need.
 const (
 	opInspect = "inspect" // ?path= for a directory, with any NAME; returns a localdata.Data
 	opRetire  = "retire"  // ?token=
@@ -43,17 +42,16 @@ const (
 	opDiscard = "discard" // ?attempt=, or all attempts without it
 	opFiles   = "files"   // ?stack=&fill=; takes a tar archive, and returns the paths that were kept
 	opTar     = "tar"     // ?tokens=&anonymous=; returns a tar archive
-	opImport  = "import"  // ?name=&stack=&parts=; takes a tar archive, and returns the older copies, one on each line
 	opImage   = "image"   // takes a task in protobuf
-	opLeases  = "leases"  // returns the result of Config.ReadLeases, from release 0.5.0 on
+	opLeases  = "leases"  // returns the result of Config.ReadLeases
 
-	// Releases before 0.5.0 answer these with 501. For all but the first, NAME is the ID of a standby.
+	// For all but the first, NAME is the ID of a standby.
 	opRemoveLeft     = "remove-left"     // ?expendable=; returns whether the volume is gone
 	opUnchanged      = "unchanged"       // ?tokens=&interval=; returns the generation that the data still is, or ""
 	opStandbyConfirm = "standby-confirm" // ?tokens=&base=&time=; fails unless both copies are that generation, and whole
 	opStandbyTime    = "standby-time"    // returns the time of the last round or confirmation
 
-	// These tell a sender what its receiver has. Release 0.3.0 answers them with 501.
+	// These tell a sender what its receiver has.
 	opSeed         = "seed"          // ?attempt=; takes the source's Usage with its labels
 	opIndex        = "index"         // ?attempt=; returns the index of the seed
 	opStoreIndex   = "store-index"   // ?attempt=, or ?base=&part= for a standby; takes an index
@@ -66,26 +64,23 @@ const (
 	opStandbyBase    = "standby-base"    // ?tokens=; returns the base for opRound
 	opStandbyCheck   = "standby-check"   // ?tokens=; fails if opStandbyInstall would lack room
 	opStandbyStore   = "standby-store"   // ?tokens=&time=; takes the result of opRound, and returns the time of the last damage
-	opStandbyInstall = "standby-install" // ?tokens=&older=&replaces=&installs=&reports=; returns the time of the data, or with reports=1 a localvolume.Installed
+	opStandbyInstall = "standby-install" // ?tokens=&older=&replaces=&installs=&reports=; returns a localvolume.Installed
 	opStandbyRemove  = "standby-remove"
 
-	// These are for snapshots of stacks. Releases without those answer them with 501.
+	// These are for imports, and for snapshots of stacks.
 	opImportStage  = "import-stage"  // ?attempt=&stack=&parts=; takes a tar archive
-	opImportCommit = "import-commit" // ?attempt=&parts=; returns the same as opImport
+	opImportCommit = "import-commit" // ?attempt=&parts=; returns the older copies, one on each line
 	opStandbyTar   = "standby-tar"   // opTar for the standby with the ID NAME
 	opRepository   = "repository"    // takes the request for Config.CheckRepository
-
-	// Release 0.4.0 answers these with 501.
-	opOlderStage  = "older-stage"  // ?attempt=&stack=&parts=; opImportStage from the older copies that Part.From names
-	opImportCheck = "import-check" // ?attempt=&parts=&used=; fails if opImportCommit would. With used=1, containers may run
-	opRemoveTest  = "remove-test"  // ?path=&parent=; NAME is the stack of a test of a snapshot
+	opOlderStage   = "older-stage"   // ?attempt=&stack=&parts=; opImportStage from the older copies that Part.From names
+	opImportCheck  = "import-check"  // ?attempt=&parts=&used=; fails if opImportCommit would. With used=1, containers may run
+	opRemoveTest   = "remove-test"   // ?path=&parent=; NAME is the stack of a test of a snapshot
 )
 
 // importMark begins the attempts of imports on a node, which tells them from those of moves.
 const importMark = "import/"
 
-// onPath precedes an operation of a move if that is for the directory or file in the parameter path. Nodes without the
-// capability StackData answer it with 501.
+// onPath precedes an operation of a move if that is for the directory or file in the parameter path.
 const onPath = "path-"
 
 const (

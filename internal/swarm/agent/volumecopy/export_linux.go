@@ -68,7 +68,7 @@ func (e *tarExport) send(w http.ResponseWriter, r *http.Request, export volumest
 		trees = append(trees, tree)
 		export.Size += e.sizes[s].Bytes
 	}
-	_ = json.Unmarshal([]byte(r.URL.Query().Get("anonymous")), &contents.Anonymous) // older managers send none
+	_ = json.Unmarshal([]byte(r.URL.Query().Get("anonymous")), &contents.Anonymous) // it is optional
 	description, _ := json.Marshal(export)                                          // it cannot fail
 	w.Header().Set(volumestatus.ExportHeader, string(description))
 	e.stream(w, clientTimeout, func(out io.Writer) error {

@@ -79,7 +79,7 @@ func (n Node) upload(ctx context.Context, r *http.Request, files Files, patience
 
 func explainUnsupported(err error) error {
 	if errors.Is(err, ErrUnsupported) {
-		return errdefs.ErrConflict.WithMessage("that node needs a later release of skep, with --engine-api full")
+		return errdefs.ErrConflict.WithMessage("that node needs skep with --engine-api full")
 	}
 	return err
 }

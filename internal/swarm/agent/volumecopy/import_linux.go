@@ -40,19 +40,16 @@ func (s *Server) serveImport(w http.ResponseWriter, r *http.Request, step string
 	if err != nil {
 		return err
 	}
-	unpack := func() error { return in.unpack(ctx, w, r) }
 	var older []string
 	switch step {
 	case opImportStage:
-		err = in.stage(ctx, true, unpack)
+		err = in.stage(ctx, func() error { return in.unpack(ctx, w, r) })
 	case opOlderStage:
-		err = in.stage(ctx, true, func() error { return in.cloneOlder(ctx) })
+		err = in.stage(ctx, func() error { return in.cloneOlder(ctx) })
 	case opImportCheck:
 		err = in.check(ctx, dockerapi.Bool(r, "used"))
 	case opImportCommit:
 		older, err = in.commit(ctx)
-	default:
-		older, err = in.stageAndCommit(ctx, unpack)
 	}
 	if err != nil {
 		return err
@@ -63,8 +60,10 @@ func (s *Server) serveImport(w http.ResponseWriter, r *http.Request, step string
 // beginImport waits until op is the only operation on the parts of a request. The caller must call end, also after an error.
 func (s *Server) beginImport(ctx context.Context, r *http.Request, op operation) (*importing, error) {
 	query := r.URL.Query()
-	in := &importing{attempt: op.attempt, parts: []localvolume.Part{{Name: query.Get("name"), From: query.Get("name")}}}
-	_ = json.Unmarshal([]byte(query.Get("parts")), &in.parts) // older managers send only the name
+	in := &importing{attempt: op.attempt}
+	if err := json.Unmarshal([]byte(query.Get("parts")), &in.parts); err != nil {
+		return in, dockerapi.Invalid("invalid parts: %v", err)
+	}
 	storage, err := s.findStorage(ctx)
 	if err != nil {
 		return in, err
@@ -94,7 +93,8 @@ func (in *importing) end() {
 }
 
 // stage lets fill put the new data into staging directories, and checks it. After an error, nothing is left.
-func (in *importing) stage(ctx context.Context, mayBeUsed bool, fill func() error) (err error) {
+func (in *importing) stage(ctx context.Context, fill func() error) (err error) {
+	const mayBeUsed = true // the containers stop only for the commit
 	defer func() {
 		if err != nil {
 			in.removeData()
@@ -204,15 +204,6 @@ func (in *importing) commit(ctx context.Context) (older []string, err error) {
 		older = append(older, data.ledger.Older)
 	}
 	return older, nil
-}
-
-// stageAndCommit is opImport, which only older managers send. They discard nothing afterwards.
-func (in *importing) stageAndCommit(ctx context.Context, fill func() error) (older []string, err error) {
-	if err := in.stage(ctx, false, fill); err != nil {
-		return nil, err
-	}
-	defer in.removeData()
-	return in.commit(ctx)
 }
 
 // commitOnce is commit for data with a ledger. It does only what an earlier call has left undone.

@@ -16,8 +16,7 @@ import (
 // containers mount: for such a disk, the staging directory is only a link.
 const ledgerSuffix = ".json"
 
-// ledger is stored beside the complete data of an import. With it, that data outlasts the process. Earlier releases remove
-// both as garbage.
+// ledger is stored beside the complete data of an import. With it, that data outlasts the process.
 type ledger struct {
 	Name    string            `json:"name"`
 	Attempt string            `json:"attempt"`

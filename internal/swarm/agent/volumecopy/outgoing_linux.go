@@ -65,7 +65,7 @@ func (s *Server) newOutgoing(r *http.Request, freezeLimit time.Duration) (_ *out
 		return nil, err
 	}
 	names := slices.Sorted(maps.Keys(o.tokens))
-	_ = json.Unmarshal([]byte(r.URL.Query().Get("inner")), &o.tokens) // it adds entries; older managers send none
+	_ = json.Unmarshal([]byte(r.URL.Query().Get("inner")), &o.tokens) // it adds entries
 	if err := o.checkTokens(r.Context()); err != nil {
 		return nil, err
 	}

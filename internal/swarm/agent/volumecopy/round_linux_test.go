@@ -101,22 +101,6 @@ func TestRound_sendsNothingThatTheOtherNodeHas(t *testing.T) {
 	}
 }
 
-func TestRound_worksWithANodeThatKnowsNoSeeds(t *testing.T) {
-	for _, isHome := range []bool{true, false} {
-		withPair(t, "ext4", func(t *testing.T, p *pair) {
-			older := map[bool]*machine{true: p.home, false: p.to}[isHome]
-			older.Dial = serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if op := filepath.Base(r.URL.Path); op == opKnowsBase || op == opStandbySeed {
-					r.URL.Path += "-unknown"
-				}
-				older.server.ServeHTTP(w, r)
-			}))
-			p.wantRound(101)
-			p.wantRound(1)
-		})
-	}
-}
-
 func TestRound_repairsAndReportsDamage(t *testing.T) {
 	flipByte := func(path string) error {
 		data, err := os.ReadFile(path)

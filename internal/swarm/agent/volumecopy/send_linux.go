@@ -22,8 +22,7 @@ import (
 )
 
 // sendRound responds with the stream of one round of a standby: a line with a roundHeader, each pass after the byte
-// nextPass, the byte lastPass, and the digests in JSON. A pass has an archive for each volume. Release 0.3.0 neither sends
-// nor reads digests.
+// nextPass, the byte lastPass, and the digests in JSON. A pass has an archive for each volume.
 func (s *Server) sendRound(w http.ResponseWriter, r *http.Request, id string) error {
 	key, began := indexKey(id, ""), time.Now()
 	ctx, end, err := s.staging.preempt(r.Context(), key, "")
@@ -36,11 +35,6 @@ func (s *Server) sendRound(w http.ResponseWriter, r *http.Request, id string) er
 		return err
 	}
 	defer o.close()
-	for _, source := range o.sources {
-		if err := s.checkOptions(r, source.name); err != nil {
-			return err
-		}
-	}
 	stopped := r.URL.Query()["stopped"]
 	for _, name := range stopped {
 		if _, err := s.findUnused(ctx, name); err != nil {
@@ -72,7 +66,7 @@ func (s *Server) sendRound(w http.ResponseWriter, r *http.Request, id string) er
 // A snapshot holds on to deleted data, so it stays only until the next round is overdue. That round waits for the
 // standby's share of this one, and for the rest after both.
 func snapshotLifetime(r *http.Request, began time.Time) time.Duration {
-	interval, _ := time.ParseDuration(r.URL.Query().Get("interval")) // older managers send none
+	interval, _ := time.ParseDuration(r.URL.Query().Get("interval")) // it is optional
 	return 2*interval + 10*time.Since(began) + time.Minute
 }
 
@@ -162,9 +156,6 @@ func (s *Server) export(w http.ResponseWriter, r *http.Request, name string) err
 	if !v.exists {
 		return errdefs.ErrConflict.WithMessage("the volume does not exist")
 	}
-	if err := s.checkOptions(r, name); err != nil {
-		return err
-	}
 	key, continues := indexKey(name, r.URL.Query().Get("attempt")), dockerapi.Bool(r, "continues")
 	if !continues {
 		s.staging.dropAll(key) // the target may have given up its seed
@@ -199,22 +190,6 @@ func (s *Server) export(w http.ResponseWriter, r *http.Request, name string) err
 		}
 		return err
 	})
-	return nil
-}
-
-// checkOptions keeps a volume with driver options from a manager that would copy it into a volume without them. Its tasks
-// would not start there.
-func (s *Server) checkOptions(r *http.Request, name string) error {
-	if dockerapi.Bool(r, "defines") {
-		return nil
-	}
-	found, err := s.engine.lookUp(r.Context(), name)
-	if err != nil {
-		return err
-	}
-	if found != nil && len(found.Options) > 0 {
-		return immovableError(name + " has driver options; upgrade skep on all managers")
-	}
 	return nil
 }
 

@@ -161,7 +161,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		return s.sendTar(w, r)
 	case "POST " + opStandbyTar:
 		return s.sendStandbyTar(w, r, name)
-	case "POST " + opImport, "POST " + opImportStage, "POST " + opOlderStage, "POST " + opImportCheck, "POST " + opImportCommit:
+	case "POST " + opImportStage, "POST " + opOlderStage, "POST " + opImportCheck, "POST " + opImportCommit:
 		return s.serveImport(w, r, operation)
 	case "POST " + opLeases:
 		report, err := s.readLeases(r.Context(), r.URL.Query().Get("lease"))

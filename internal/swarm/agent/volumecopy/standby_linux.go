@@ -58,7 +58,7 @@ type manifest struct {
 	Time       time.Time           `json:"time"`
 	Volumes    []string            `json:"volumes"`
 	Labels     []map[string]string `json:"labels"`
-	// Digests are the home's. A copy from release 0.3.0 has none.
+	// Digests are the home's. A stored copy may have none.
 	Digests []archive.Digest `json:"digests,omitempty"`
 }
 
@@ -107,13 +107,10 @@ func (s *Server) serveStandby(w http.ResponseWriter, r *http.Request, id, operat
 			return err
 		}
 		var replaces map[string]localvolume.Former
-		_ = json.Unmarshal([]byte(r.URL.Query().Get("replaces")), &replaces) // older managers send none
+		_ = json.Unmarshal([]byte(r.URL.Query().Get("replaces")), &replaces) // without it, all former data is kept
 		installed := localvolume.Installed{Older: map[string]string{}}
 		installed.Time, err = b.install(ctx, dockerapi.Bool(r, "older"), dockerapi.Bool(r, "aside"), replaces, installed.Older)
-		answer = installed.Time
-		if dockerapi.Bool(r, "reports") {
-			answer = installed
-		}
+		answer = installed
 	default:
 		body := newRequestBody(ctx, w, r, leaderTimeout)
 		defer context.AfterFunc(ctx, body.interrupt)()
@@ -135,8 +132,8 @@ func (s *Server) serveStandby(w http.ResponseWriter, r *http.Request, id, operat
 	return dockerapi.WriteJSON(w, http.StatusOK, answer)
 }
 
-// checkInstallOrder refuses an installation that a later one has overtaken. An older copy replaces no data, and older
-// managers send no count. The caller has preempted the other operations on the standby.
+// checkInstallOrder refuses an installation that a later one has overtaken. An older copy replaces no data.
+// The caller has preempted the other operations on the standby.
 func (s *Server) checkInstallOrder(id string, r *http.Request) error {
 	count, err := strconv.Atoi(r.URL.Query().Get("installs"))
 	if isCounted := err == nil && !dockerapi.Bool(r, "older"); !isCounted {
@@ -398,7 +395,7 @@ func (b standby) install(
 		if i < 0 {
 			return m.Time, immovableError("it has no complete copy of " + name + " in " + b.dir)
 		}
-		for j, inner := range m.Volumes { // only the rounds of older leaders have a tree for an inner path
+		for j, inner := range m.Volumes { // a stored copy may have a tree for an inner path
 			if found, _ := b.locate(m, inner); found < 0 && localvolume.IsInside(inner, name) {
 				return m.Time, immovableError(inner + " was a link; import its data by hand from " + treeOf(b.current, j))
 			}

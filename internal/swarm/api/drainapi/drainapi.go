@@ -67,7 +67,6 @@ func (s Router) status(w http.ResponseWriter, r *http.Request, vars map[string]s
 	movesData := r.URL.Query().Get("volumes") == "true"
 	if r.URL.Query().Get("losses") == "true" {
 		status.Effects = drain.Effects(view, s.Settings, n.GetId(), !movesData, s.Scheduler.Preview(view, time.Now()).Relocate)
-		status.Risks = append(status.Risks, drain.OldLeader(nodes)...)
 		status.Risks = append(status.Risks, drain.Losses(ctx, view, s.Engines, n.GetId())...)
 	}
 	if movesData {

@@ -57,7 +57,7 @@ func (n *auditedNode) send(h http.Handler, method, path, body string) (last audi
 }
 
 func TestAudit_hasEveryRouteThatIsNoPlainRead(t *testing.T) {
-	loggedGets := strings.Fields(`/swarm /swarm/unlockkey /skep/networks?mend=1
+	loggedGets := strings.Fields(`/swarm /swarm/unlockkey
 		/containers/x/attach/ws /containers/x/archive /containers/x/export`)
 	readingPosts := strings.Fields(`/containers/x/wait /containers/x/resize /exec/x/resize`)
 	worker := newAuditedNode(t, nil)

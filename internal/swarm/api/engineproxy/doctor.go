@@ -6,11 +6,9 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"path"
 
 	"github.com/containerd/errdefs"
 
-	"github.com/skep/skep/internal/docker/apiversion"
 	"github.com/skep/skep/internal/docker/dockerapi"
 	"github.com/skep/skep/internal/docker/engine"
 	"github.com/skep/skep/internal/swarm/model/netreport"
@@ -28,19 +26,6 @@ type Doctor struct {
 	Warnings func() []string
 	// Dial connects to the API that a node, given by name or ID, offers to managers.
 	Dial func(ctx context.Context, node string) (net.Conn, error)
-}
-
-// mendAsPost turns the GET with which earlier releases ask a node to mend into a POST, so that access levels,
-// authorization plugins and the audit log treat it as a change.
-func mendAsPost(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, asked, _ := apiversion.CutPath(path.Clean(r.URL.Path))
-		if asked == netreport.Path && r.Method == http.MethodGet && dockerapi.Bool(r, "mend") {
-			r = r.Clone(r.Context())
-			r.Method = http.MethodPost
-		}
-		next.ServeHTTP(w, r)
-	})
 }
 
 // doctor handles requests for the report of this node or, on a manager, of another node. A POST
@@ -66,9 +51,6 @@ func (p *Proxy) doctor(w http.ResponseWriter, r *http.Request) error {
 	stop := context.AfterFunc(r.Context(), func() { conn.Close() })
 	defer stop()
 	address := "http://node" + netreport.Path
-	if mend {
-		address += "?mend=1" // earlier releases look at this, and accept any method
-	}
 	out, err := http.NewRequestWithContext(r.Context(), r.Method, address, http.NoBody)
 	if err != nil {
 		return err

@@ -44,7 +44,7 @@ func (p *Proxy) ManagerHandler(access Access) http.Handler {
 			dockerapi.WriteError(w, r, err)
 		}
 	})
-	return mendAsPost(audited.Wrap(p.cutExecs.Wrap(taskfilter.Wrap(serve))))
+	return audited.Wrap(p.cutExecs.Wrap(taskfilter.Wrap(serve)))
 }
 
 // OwnManagerHandler is like ManagerHandler, for the manager on this node. That manager carries out the commands of

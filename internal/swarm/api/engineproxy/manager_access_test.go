@@ -26,7 +26,7 @@ type request struct{ method, path string }
 // allRoutes returns a request for each route of skep, and for those that only engines have. Objects are named x.
 func allRoutes() []request {
 	all := []request{
-		{"GET", "/skep/networks"}, {"GET", "/skep/networks?mend=1"}, {"POST", "/skep/networks"},
+		{"GET", "/skep/networks"}, {"POST", "/skep/networks"},
 		{"POST", "/plugins/pull"}, {"POST", "/plugins/x/enable"}, {"GET", "/debug/pprof/profile"},
 		{"GET", "/future"}, {"POST", "/future"}, {"PATCH", "/containers/x"},
 	}
@@ -96,9 +96,6 @@ func TestManagerHandler_keepsTheLimitsOfReadAndNoneOnEveryRoute(t *testing.T) {
 			for _, version := range []string{"", "/v1.41"} {
 				r := httptest.NewRequest(method, version+route.path, nil)
 				want := listed && (method == "GET" || method == "HEAD")
-				if route.path == "/skep/networks?mend=1" && method == "HEAD" {
-					want = true // it only examines
-				}
 				if got := n.passes(t, engineproxy.Read, r); got != want {
 					t.Errorf("read access, %s %s: passed = %v", method, r.URL, got)
 				}
@@ -118,8 +115,12 @@ func TestManagerHandler_keepsTheLimitsOfReadAndNoneOnEveryRoute(t *testing.T) {
 }
 
 func TestDoctor_mendsOtherNodesOnlyWithFullAccess(t *testing.T) {
-	for access, want := range map[engineproxy.Access]int32{engineproxy.Full: 1, engineproxy.Read: 0} {
-		for _, method := range []string{"POST", "GET"} { // earlier releases send GET
+	for _, access := range []engineproxy.Access{engineproxy.Full, engineproxy.Read} {
+		for _, method := range []string{"POST", "GET"} {
+			var want int32
+			if access == engineproxy.Full && method == "POST" {
+				want = 1
+			}
 			worker := newManagedNode(t, engineproxy.Config{})
 			offered := httptest.NewServer(worker.ManagerHandler(access))
 			defer offered.Close()
@@ -131,11 +132,11 @@ func TestDoctor_mendsOtherNodesOnlyWithFullAccess(t *testing.T) {
 			})
 			manager.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/swarm/init", nil))
 
-			manager.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(method, "/skep/networks?mend=1&node=n2", nil))
+			manager.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(method, "/skep/networks?node=n2", nil))
 			if got := worker.mended.Swap(0); got != want {
 				t.Errorf("%s access, %s of a client: mended %d times", access, method, got)
 			}
-			worker.passes(t, access, httptest.NewRequest(method, "/skep/networks?mend=1", nil))
+			worker.passes(t, access, httptest.NewRequest(method, "/skep/networks", nil))
 			if got := worker.mended.Load(); got != want {
 				t.Errorf("%s access, %s of a manager: mended %d times", access, method, got)
 			}

@@ -131,7 +131,7 @@ func New(cfg Config) (*Proxy, error) {
 		historyapi.Router{Node: scoped, Images: p.images},
 	}
 	p.routes = dockerapi.Routes(options, append(routers, cfg.Routers...)...)
-	p.handler = mendAsPost(dockerapi.Guard(options, users))
+	p.handler = dockerapi.Guard(options, users)
 	return p, nil
 }
 

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
@@ -122,21 +121,13 @@ func (p *Proxy) keepsVolume(ctx context.Context, name string) (bool, error) {
 func (p *Proxy) reportRemoval(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, managersTimeout)
 	defer cancel()
-	err := p.managers.VolumeRemoved(ctx, name)
-	if status.Code(err) == codes.Unimplemented {
-		return nil // a leader of release 0.2.0 follows the engine's events
-	}
-	return err
+	return p.managers.VolumeRemoved(ctx, name)
 }
 
 // unconfirmed converts an error of the Managers, which may be nil, into one for users.
 func unconfirmed(err error) error {
-	const text = "the managers cannot confirm what services need: "
-	switch status.Code(err) {
-	case codes.OK:
+	if err == nil {
 		return nil
-	case codes.Unimplemented:
-		return errdefs.ErrNotImplemented.WithMessage(text + "upgrade skep on all of them")
 	}
-	return errdefs.ErrUnavailable.WithMessage(text + status.Convert(err).Message())
+	return errdefs.ErrUnavailable.WithMessage("the managers cannot confirm what services need: " + status.Convert(err).Message())
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/resource"
 )
@@ -49,16 +48,6 @@ func openHistory(ctx context.Context, node managercall.Node, stack string) (*sta
 	control, err := node.Control(access.WithUser(ctx, nil))
 	if err != nil {
 		return nil, err
-	}
-	managers, err := managercall.ListManagers(ctx, control)
-	if err != nil {
-		return nil, err
-	}
-	for _, n := range managers {
-		// Such a leader would let prunes delete the history's images.
-		if n.GetManagerStatus().GetLeader() && !extension.CapabilitiesOf(n.GetDescription()).History {
-			return nil, errdefs.ErrNotImplemented.WithMessage("the leader keeps no history of deploys: upgrade skep on it")
-		}
 	}
 	h := &stackHistory{ctx: ctx, control: control, stack: stack}
 	return h, h.load()

@@ -7,6 +7,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
@@ -59,8 +60,8 @@ func (p *planner) lackForUpload(name string, n *swarmv1.Node) string {
 	engine := semver.MajorMinor("v" + n.GetDescription().GetEngine().GetEngineVersion())
 	switch {
 	case !isUpload:
-	case !records.CopiesLive(n):
-		return "skep 0.3.0 with --engine-api full, on the machine of its engine"
+	case !extension.CapabilitiesOf(n.GetDescription()).MovesVolumes:
+		return "skep with --engine-api full, on the machine of its engine"
 	case slices.ContainsFunc(p.Planned, mountsPart) && semver.Compare(engine, "v26.0") < 0:
 		return "Docker Engine 26 for the mount of a single file; mount its directory instead"
 	}

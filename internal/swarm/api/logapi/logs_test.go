@@ -185,7 +185,4 @@ func TestLogs_continueWithALeaderThatKnowsPositions(t *testing.T) {
 	d.wantFrames(path, "1 skep: notice\n", "1 ab\n")
 	changeLeader(nil, positions)
 	d.wantFrames(path, "1 a\n", failed+"rpc error: code = Unavailable desc = lost\n")
-	changeLeader(positions, nil)
-	d.wantFrames(path, "1 a\n",
-		failed+"the swarm's new leader has an older release, and cannot continue this log: run the command again, with --since\n")
 }

@@ -129,9 +129,6 @@ func (l *mergedLog) searchNewServices() {
 func (l *mergedLog) next(ctx context.Context) ([]*swarmv1.LogMessage, error) {
 	messages, err := l.stream.next(l.round)
 	if err != nil && errors.Is(context.Cause(l.round), errNewServices) {
-		if l.stream.request.GetResume() == nil {
-			return nil, errCannotResume
-		}
 		l.search.Wait()
 		return nil, l.subscribe(ctx)
 	}

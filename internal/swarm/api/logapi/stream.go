@@ -2,7 +2,6 @@ package logapi
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -17,9 +16,6 @@ const (
 	logResumeTimeout = time.Minute
 	logResumePause   = 250 * time.Millisecond
 )
-
-var errCannotResume = errors.New("the swarm's new leader has an older release, and cannot continue this log: " +
-	"run the command again, with --since")
 
 // logStream is a subscription to logs that continues with the next leader.
 type logStream struct {
@@ -46,13 +42,11 @@ func (l *logStream) next(ctx context.Context) ([]*swarmv1.LogMessage, error) {
 			batch, err = l.stream.Recv()
 		}
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case batch.GetCheckpoint() != nil:
+	}
+	if batch.GetCheckpoint() != nil {
 		l.record(batch.GetCheckpoint())
-	case l.request.GetResume() != nil:
-		return nil, errCannotResume
 	}
 	return batch.GetMessages(), nil
 }

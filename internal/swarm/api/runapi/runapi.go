@@ -88,9 +88,6 @@ func create(r *http.Request, leader skepv1.OneOffsClient, service string) (*skep
 		Service: service, Command: asked.Cmd, Entrypoint: asked.Entrypoint, Env: asked.Env,
 		User: asked.User, Dir: asked.WorkingDir, Tty: asked.Tty,
 	})
-	if status.Code(err) == codes.Unimplemented {
-		return nil, errdefs.ErrNotImplemented.WithMessage("the swarm's leader is too old for skep run; upgrade the managers")
-	}
 	return job, plainRefusal(err)
 }
 

@@ -347,13 +347,6 @@ func loginOf(spec *swarmv1.ServiceSpec) string {
 	return spec.GetTask().GetContainer().GetPullOptions().GetRegistryAuth()
 }
 
-// ChangesOnlyImage reports whether an update replaces tasks only because an unchanged name means another image.
-func ChangesOnlyImage(old, spec *swarmv1.ServiceSpec) bool {
-	was := extension.ResolvedImage(old.GetTask().GetContainer())
-	is := extension.ResolvedImage(spec.GetTask().GetContainer())
-	return is != nil && !extension.SameImage(was, is) && !tasks.ReplacesTasks(old, spec)
-}
-
 // SameTag reports whether two names have the same repository and tag, whatever their digests.
 func SameTag(a, b string) bool {
 	tagA, _ := splitImage(a)

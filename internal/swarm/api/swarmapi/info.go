@@ -11,7 +11,6 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/node"
 )
@@ -89,7 +88,6 @@ func (s *Router) addClusterInfo(ctx context.Context, info *api.Info) error {
 	info.Warnings = append(info.Warnings, labelWarnings(c, nodes.GetNodes())...)
 	info.Warnings = append(info.Warnings, diskWarnings(nodes.GetNodes(), info.NodeID)...)
 	info.Warnings = append(info.Warnings, portsInfo(nodes.GetNodes(), info.NodeID)...)
-	info.Warnings = append(info.Warnings, oldNodesInfo(nodes.GetNodes())...)
 	filters := &swarmv1.ListTasksRequest_Filters{WaitsForVolume: true}
 	waiting, err := control.ListTasks(ctx, &swarmv1.ListTasksRequest{Filters: filters})
 	if err != nil {
@@ -103,8 +101,6 @@ func (s *Router) addClusterInfo(ctx context.Context, info *api.Info) error {
 // the rest. It may modify the slice.
 func volumeWarnings(tasks []*swarmv1.Task) []string {
 	const limit = 10
-	// Older managers ignore the filter of the request.
-	tasks = slices.DeleteFunc(tasks, func(t *swarmv1.Task) bool { return !extension.LacksVolume(t.GetStatus()) })
 	service := func(t *swarmv1.Task) string { return t.GetServiceAnnotations().GetName() }
 	slices.SortFunc(tasks, func(a, b *swarmv1.Task) int {
 		return cmp.Or(cmp.Compare(service(a), service(b)), cmp.Compare(a.GetSlot(), b.GetSlot()))

@@ -2,7 +2,6 @@ package swarmapi
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/skep/skep/internal/swarm/api/historyapi"
 	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/wire"
 )
 
@@ -42,25 +40,6 @@ func (c call) resolveImage(r *http.Request, spec, old *swarmv1.ServiceSpec, serv
 func skipsLookup(r *http.Request) bool {
 	isUpdate := r.URL.Query().Has("registryAuthFrom") || r.Header.Get("X-Registry-Auth") != ""
 	return isUpdate && strings.HasPrefix(r.UserAgent(), "Docker-Client/29.")
-}
-
-// oldLeaderWarnings returns a warning if the leader does not notice that a stored update has changed the image.
-func (c call) oldLeaderWarnings(old, spec *swarmv1.ServiceSpec) []string {
-	if !serviceimage.ChangesOnlyImage(old, spec) {
-		return nil
-	}
-	managers, err := managercall.ListManagers(c.ctx, c.control)
-	if err != nil {
-		return []string{fmt.Sprintf("the service is stored, but the leader's release was not checked: %v", err)}
-	}
-	for _, n := range managers {
-		if n.GetManagerStatus().GetLeader() && extension.CapabilitiesOf(n.GetDescription()).IsOld() {
-			return []string{fmt.Sprintf("the leader, %s, is older than skep 0.2.0, so the tasks keep their image "+
-				"until a newer manager leads; to replace them now, run: docker service update --force %s",
-				n.GetDescription().GetHostname(), spec.GetAnnotations().GetName())}
-		}
-	}
-	return nil
 }
 
 // renewed returns the call with a new timeout.

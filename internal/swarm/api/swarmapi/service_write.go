@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
-	"slices"
 
 	api "github.com/moby/moby/api/types/swarm"
 	"google.golang.org/grpc/codes"
@@ -18,7 +17,6 @@ import (
 	"github.com/skep/skep/internal/swarm/api/managercall"
 	"github.com/skep/skep/internal/swarm/api/serviceimage"
 	"github.com/skep/skep/internal/swarm/api/swarmapi/convert"
-	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -77,7 +75,7 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 	if err := c.checkRole(nil, spec); err != nil {
 		return err
 	}
-	if err := c.checkManagersSupport(nil, spec); err != nil {
+	if err := checkClient(nil, spec); err != nil {
 		return err
 	}
 	setRegistryAuth(spec, r.Header.Get(registryAuth))
@@ -92,7 +90,7 @@ func createService(c call, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	warnings = append(warnings, c.oldNodeWarnings(nil, made.GetSpec())...)
+	warnings = append(warnings, c.plainEngineWarnings(made.GetSpec())...)
 	warnings = append(warnings, dataWarnings(nil, made)...)
 	warnings = append(warnings, c.portWarnings(nil, made)...)
 	warnings = append(warnings, c.networkWarnings(made.GetSpec())...)
@@ -163,7 +161,7 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 	if request.GetRollback() == swarmv1.UpdateServiceRequest_PREVIOUS {
 		next = service.GetPreviousSpec()
 	}
-	if err := c.checkManagersSupport(service.GetSpec(), next); err != nil {
+	if err := checkClient(service.GetSpec(), next); err != nil {
 		return err
 	}
 	answer, err := c.control.UpdateService(c.ctx, request)
@@ -171,8 +169,7 @@ func updateService(c call, w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	warnings = append(warnings, skeplabel.ServiceWarnings(answer.GetService().GetSpec())...)
-	warnings = append(warnings, c.oldLeaderWarnings(service.GetSpec(), answer.GetService().GetSpec())...)
-	warnings = append(warnings, c.oldNodeWarnings(service.GetSpec(), answer.GetService().GetSpec())...)
+	warnings = append(warnings, c.plainEngineWarnings(answer.GetService().GetSpec())...)
 	warnings = append(warnings, dataWarnings(service, answer.GetService())...)
 	warnings = append(warnings, c.portWarnings(service, answer.GetService())...)
 	warnings = append(warnings, c.networkWarnings(answer.GetService().GetSpec())...)
@@ -214,19 +211,6 @@ func (c call) keptLogin(old, spec *swarmv1.ServiceSpec) string {
 		return ""
 	}
 	return old.GetTask().GetContainer().GetPullOptions().GetRegistryAuth()
-}
-
-// checkManagersSupport repeats a check of the leader, which may be of a release that ignores a label.
-func (c call) checkManagersSupport(old, spec *swarmv1.ServiceSpec) error {
-	required := validate.NewRequirements(old, spec)
-	if len(required) == 0 {
-		return nil
-	}
-	managers, err := managercall.ListManagers(c.ctx, c.control)
-	if err != nil {
-		return err
-	}
-	return validate.ManagersMeet(slices.Values(managers), required)
 }
 
 // specToContinue returns the spec that an update starts from, and that has its login to the registry: the

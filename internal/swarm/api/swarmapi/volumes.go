@@ -62,8 +62,7 @@ func VolumeError(err error) error {
 	case codes.Unavailable, codes.DeadlineExceeded:
 		return errdefs.ErrUnavailable.WithMessage(message)
 	case codes.Unimplemented:
-		return errdefs.ErrNotImplemented.WithMessage(
-			"the swarm's leader does not keep track of volumes: all managers need skep 0.2.0 or later, and 0.3.0 for standbys")
+		return errdefs.ErrNotImplemented.WithMessage("the swarm's leader is Docker's, which does not keep track of volumes")
 	}
 	return err
 }

@@ -44,24 +44,24 @@ func TestVolumes_takeThePathOfADirectory(t *testing.T) {
 	}
 }
 
-// olderLeader is a node under a leader without the Volumes service.
-type olderLeader struct {
+// dockerLeader is a node under a leader without the Volumes service.
+type dockerLeader struct {
 	swarmapi.Node
 	grpc.ClientConnInterface
 }
 
-func (o olderLeader) Volumes(context.Context) (skepv1.VolumesClient, error) {
+func (o dockerLeader) Volumes(context.Context) (skepv1.VolumesClient, error) {
 	return skepv1.NewVolumesClient(o), nil
 }
 
-func (olderLeader) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
+func (dockerLeader) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
 	return status.Error(codes.Unimplemented, "unknown service skep.v1.Volumes")
 }
 
-func TestVolumes_nameTheVersionThatTheLeaderNeeds(t *testing.T) {
+func TestVolumes_needALeaderOfSkep(t *testing.T) {
 	options := dockerapi.Options{APIVersion: func() apiversion.Version { return apiversion.Max }}
-	code, text := routertest.Open(t, options, swarmapi.New(olderLeader{}, nil)).Call("GET", "/skep/volumes", nil)
-	if code != 501 || !strings.Contains(text, "all managers need skep 0.2.0") {
+	code, text := routertest.Open(t, options, swarmapi.New(dockerLeader{}, nil)).Call("GET", "/skep/volumes", nil)
+	if code != 501 || !strings.Contains(text, "leader is Docker's") {
 		t.Errorf("got %d %s", code, text)
 	}
 }

@@ -9,34 +9,14 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/skep/skep/internal/swarm/access"
-	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
-	"github.com/skep/skep/internal/swarm/node/swarmtest"
 )
 
 const (
 	deploys   = "/skep/stacks/shop/deploys"
 	succeeded = `{"Outcome":"ok","Services":{"shop_web":[]}}`
 )
-
-// newHistoryManager returns a manager whose leader keeps histories.
-func newHistoryManager(t *testing.T) *manager {
-	t.Helper()
-	m := newManager(t)
-	err := m.node.Store.Update(t.Context(), func(tx *store.Tx) error {
-		n := proto.CloneOf(tx.Nodes.Get(swarmtest.NodeID))
-		n.Description.Engine.Plugins = extension.Capabilities{History: true}.Plugins()
-		return tx.Update(n)
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m
-}
 
 // deploy records a deploy that ends with a body.
 func (m *manager) deploy(u *access.User, end string) {
@@ -57,7 +37,7 @@ func (m *manager) history() (h history.History) {
 }
 
 func TestHistory_isOnlyForTheUsersOfItsStack(t *testing.T) {
-	m := newHistoryManager(t)
+	m := newManager(t)
 	m.create("services", service("shop_web", `"Env":["PASSWORD=hunter2"]`))
 	m.deploy(deployer(), succeeded)
 	m.must(deployer(), "POST "+deploys, "{}")
@@ -80,7 +60,7 @@ func TestHistory_isOnlyForTheUsersOfItsStack(t *testing.T) {
 }
 
 func TestHistory_takesNoNumberUserOrOutcomeFromTheBeginning(t *testing.T) {
-	m := newHistoryManager(t)
+	m := newManager(t)
 	m.create("services", service("shop_web"))
 	m.create("services", service("bank_db"))
 	m.must(deployer(), "POST "+deploys, `{"Number":9,"User":"root","Outcome":"ok","Time":"2001-01-01T00:00:00Z"}`)
@@ -99,7 +79,7 @@ func TestHistory_takesNoNumberUserOrOutcomeFromTheBeginning(t *testing.T) {
 }
 
 func TestHistory_hasOnlyTheNamedServicesAndNoLogin(t *testing.T) {
-	m := newHistoryManager(t)
+	m := newManager(t)
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/services/create", strings.NewReader(service("shop_web")))
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("X-Registry-Auth", "login")
@@ -113,7 +93,7 @@ func TestHistory_hasOnlyTheNamedServicesAndNoLogin(t *testing.T) {
 }
 
 func TestHistory_keepsTheLastGoodDeployAndEndsWithTheStack(t *testing.T) {
-	m := newHistoryManager(t)
+	m := newManager(t)
 	m.create("services", service("shop_web"))
 	m.create("services", service("shop_db"))
 	m.deploy(deployer(), succeeded)
@@ -136,7 +116,7 @@ func TestHistory_keepsTheLastGoodDeployAndEndsWithTheStack(t *testing.T) {
 }
 
 func TestHistory_endsWithTheLastService(t *testing.T) {
-	m := newHistoryManager(t)
+	m := newManager(t)
 	m.create("services", service("shop_web"))
 	m.deploy(deployer(), succeeded)
 	m.deploy(deployer(), succeeded)
@@ -147,7 +127,7 @@ func TestHistory_endsWithTheLastService(t *testing.T) {
 }
 
 func TestHistory_bringsBackNothingThatTheRoleForbids(t *testing.T) {
-	m := newHistoryManager(t)
+	m := newManager(t)
 	m.create("services", service("shop_web", bindMount))
 	m.deploy(nil, succeeded)
 	m.must(nil, m.update("services", "shop_web"), service("shop_web"))
@@ -155,10 +135,4 @@ func TestHistory_bringsBackNothingThatTheRoleForbids(t *testing.T) {
 	m.refused(deployer(), update, service("shop_web", bindMount), 403, "")
 	m.refused(deployer(), update, strings.Replace(service("shop_web"), "busybox", "other", 1), 400, "with the image other")
 	m.must(deployer(), update, service("shop_web"))
-}
-
-func TestHistory_needsALeaderThatKeepsItsImages(t *testing.T) {
-	m := newManager(t)
-	m.refused(nil, "GET "+deploys, "", 501, "upgrade skep")
-	m.refused(deployer(), "POST "+deploys, "{}", 501, "upgrade skep")
 }

@@ -30,7 +30,7 @@ func (m *manager) wantAhead(ticket string, want int) {
 }
 
 func TestQueue_keepsTheOrderOfArrivalInEachStack(t *testing.T) {
-	m := newHistoryManager(t)
+	m := newManager(t)
 	m.must(nil, "POST /skep/stacks/bank/queue", "")
 	first := m.enqueue()
 	second := m.enqueue()
@@ -50,7 +50,7 @@ func TestQueue_keepsTheOrderOfArrivalInEachStack(t *testing.T) {
 
 func TestQueue_dropsASilentClientButNotForAnOutageOfTheManagers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newHistoryManager(t)
+		m := newManager(t)
 		m.engine.Close() // its listener would stop the virtual clock
 		first := m.enqueue()
 		second := m.enqueue()

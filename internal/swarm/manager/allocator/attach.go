@@ -29,7 +29,7 @@ func (al *allocations) attach(tx *store.Tx, t *swarmv1.Task, now time.Time) erro
 	// The task gets ports that the service has now, so it needs their addresses, even if it has an earlier spec.
 	annotations := skeplabel.InheritPublish(t.GetServiceAnnotations(), s.GetSpec().GetAnnotations())
 	isInherited := annotations != t.GetServiceAnnotations()
-	if isInherited && !extension.CapabilitiesOf(tx.Nodes.Get(t.GetNodeId()).GetDescription()).Publish {
+	if isInherited && !extension.CapabilitiesOf(tx.Nodes.Get(t.GetNodeId()).GetDescription()).Skep {
 		return fmt.Errorf("node %s does not support the label %s of its service", t.GetNodeId(), skeplabel.Publish)
 	}
 	if err := al.detachLost(tx, t, now); err != nil {

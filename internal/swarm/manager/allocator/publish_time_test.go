@@ -15,7 +15,7 @@ func TestAttach_givesAnEarlierTaskTheAddressesWithThePorts(t *testing.T) {
 	lead(t, func(s *swarm) {
 		bound := web("web", []*swarmv1.PortConfig{{PublishedPort: 80, PublishMode: swarmv1.PortConfig_HOST}})
 		bound.Spec.Annotations.Labels = map[string]string{skeplabel.Publish: "127.0.0.1:80"}
-		engine := &swarmv1.EngineDescription{Plugins: extension.Capabilities{Publish: true}.Plugins()}
+		engine := &swarmv1.EngineDescription{Plugins: extension.Capabilities{Skep: true}.Plugins()}
 		current := &swarmv1.Node{Id: "new", Description: &swarmv1.NodeDescription{Engine: engine}}
 		s.create(bound, current, &swarmv1.Node{Id: "old"})
 		earlier := func(node string) *swarmv1.Task { return tasks.New(nil, web("web", nil), 1, node, time.Now()) }

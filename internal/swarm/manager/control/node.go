@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -116,10 +117,8 @@ func (s *Server) UpdateNode(ctx context.Context, req *swarmv1.UpdateNodeRequest)
 			return unmet("node %s is in this swarm by its engine's own swarm mode, which cannot manage it: "+
 				"leave the swarm there and join it by skep daemon, or return to Docker's managers with skep takeover --back", node.GetId())
 		}
-		if !wantsManager(old) && wantsManager(node) {
-			if err := checkPromotion(tx.View, node); err != nil {
-				return err
-			}
+		if !wantsManager(old) && wantsManager(node) && extension.IsTooOld(old) {
+			return unmet("%v", compat.TooOld(old.GetDescription().GetHostname()))
 		}
 		return replace(tx, old, node)
 	})
@@ -151,5 +150,5 @@ func isLastManager(view *store.View, id string, managers map[string]*swarmv1.Man
 // the other managers, and not work any more.
 func isForeign(node *swarmv1.Node) bool {
 	d := node.GetDescription()
-	return d.GetEngine() != nil && !extension.CapabilitiesOf(d).CanManage
+	return d.GetEngine() != nil && !extension.CapabilitiesOf(d).Skep
 }

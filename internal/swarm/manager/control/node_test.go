@@ -17,6 +17,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/model/extension"
 )
 
 func node(id string, role swarmv1.NodeRole) *swarmv1.Node {
@@ -123,7 +124,7 @@ func TestUpdateNode_failsForAnOldVersion(t *testing.T) {
 
 func TestUpdateNode_refusesToPromoteAnEngineThatCannotManage(t *testing.T) {
 	ours, theirs, fresh := node("a", worker), node("b", worker), node("c", worker)
-	ours.Description.Engine = &swarmv1.EngineDescription{Plugins: []*swarmv1.PluginDescription{{Type: "Manager", Name: "skep"}}}
+	ours.Description.Engine = &swarmv1.EngineDescription{Plugins: extension.Capabilities{Skep: true}.Plugins()}
 	theirs.Description.Engine = &swarmv1.EngineDescription{EngineVersion: "20.10.24"}
 	s := newSwarm(t, ours, theirs, fresh)
 	if err := s.setRole(t, "a", manager); err != nil {

@@ -48,7 +48,7 @@ func (s *Server) CreateSecret(ctx context.Context, req *swarmv1.CreateSecretRequ
 	if err := validate.Secret(req.GetSpec()); err != nil {
 		return nil, err
 	}
-	if resource.IsPrivate(req.GetSpec()) && !s.isOwnWrite(ctx, req) {
+	if resource.IsPrivate(req.GetSpec()) && !req.GetPrivateRecord() {
 		return nil, invalid("names that begin with %s are reserved for skep; choose another name", resource.PrivatePrefix)
 	}
 	secret := &swarmv1.Secret{Id: randomid.New(), Spec: proto.CloneOf(req.GetSpec())}
@@ -61,11 +61,10 @@ func (s *Server) CreateSecret(ctx context.Context, req *swarmv1.CreateSecretRequ
 // UpdateSecret can change the labels and the data.
 func (s *Server) UpdateSecret(ctx context.Context, req *swarmv1.UpdateSecretRequest) (*swarmv1.UpdateSecretResponse, error) {
 	this := content{store.KindSecret, req.GetSecretId(), req.GetSpec().GetAnnotations().GetName()}
-	isOwnWrite := s.isOwnWrite(ctx, req)
 	var secret *swarmv1.Secret
 	err := s.updateContent(ctx, this, req.GetSpec().GetData(), req.GetDropPreviousSpecOf(), func(tx *store.Tx) error {
 		var secrets secretGetter = publicSecrets{tx.View}
-		if isOwnWrite {
+		if req.GetPrivateRecord() {
 			secrets = tx.Secrets
 		}
 		old, err := getCurrent(secrets, "secret", req.GetSecretId(), req.GetSecretVersion())

@@ -15,7 +15,6 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes/decide/dataspec"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -117,10 +116,7 @@ func (s *Server) newService(req *swarmv1.CreateServiceRequest) (*swarmv1.Service
 }
 
 // createService stores the result of newService.
-func (s *Server) createService(tx *store.Tx, service *swarmv1.Service) (err error) {
-	if service.Spec, err = dataspec.Unpin(tx, s.volumes, service.GetSpec()); err != nil {
-		return err
-	}
+func (s *Server) createService(tx *store.Tx, service *swarmv1.Service) error {
 	if err := resolveNetworks(tx.View, service.GetSpec()); err != nil {
 		return err
 	}

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -47,7 +47,7 @@ func TestFailover_isRefusedWithAWriterThatCannotBeFenced(t *testing.T) {
 
 func TestFailover_isRefusedWhileANodeIsTooOld(t *testing.T) {
 	for _, c := range []struct{ home, standby string }{{"old", "other"}, {"other", "old"}} {
-		s := newSwarm(t, skepNode("old", swarmv1.NodeRole_WORKER, true))
+		s := newSwarm(t, tooOldWorker("old"))
 		db := s.service(t, webSpec("db", withAutoFailover, writingData)).GetId()
 		r := &localvolume.Record{Name: "data", State: localvolume.Placed, Node: localvolume.Node{ID: c.home}, Token: "t"}
 		standby := &localvolume.Standby{
@@ -58,34 +58,7 @@ func TestFailover_isRefusedWhileANodeIsTooOld(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = s.tryService(t, webSpec("web", withAutoFailover, writingData))
-		wantError(t, err, codes.FailedPrecondition, "skep on old is too old for an automatic failover; upgrade it first")
-
-		s.add(t, skepNode("m", swarmv1.NodeRole_MANAGER, true))
-		_, err = s.tryService(t, webSpec("web", withAutoFailover))
-		wantError(t, err, codes.FailedPrecondition, "node m does not support the label skep.failover=auto, and as a manager "+
-			"would prevent an automatic failover: upgrade skep there, or make it a worker")
+		wantError(t, err, codes.FailedPrecondition, compat.TooOld("old").Error())
 		must[*swarmv1.Service](t)(s.updateServiceSpec(t, db, webSpec("db", withAutoFailover, writingData, image("b"))))
 	}
-}
-
-func TestFailover_withADurationIsRefusedWhileANodeKnowsOnlyAuto(t *testing.T) {
-	after15s := func(s *swarmv1.ServiceSpec) { s.Annotations.Labels[skeplabel.Failover] = "15s" }
-	knowsAuto := func(id string, role swarmv1.NodeRole) *swarmv1.Node {
-		n := skepNode(id, role, true)
-		n.Description.Engine.Plugins = extension.Capabilities{Skep: true, Leases: true, Networks: true}.Plugins()
-		return n
-	}
-	s := newSwarm(t, knowsAuto("home", swarmv1.NodeRole_WORKER))
-	db := s.service(t, webSpec("db", withAutoFailover, writingData)).GetId()
-	r := &localvolume.Record{Name: "data", State: localvolume.Placed, Node: localvolume.Node{ID: "home"}, Token: "t"}
-	if err := s.store.Update(t.Context(), func(tx *store.Tx) error { return records.Put(tx, r) }); err != nil {
-		t.Fatal(err)
-	}
-	_, err := s.updateServiceSpec(t, db, webSpec("db", withAutoFailover, after15s, writingData))
-	wantError(t, err, codes.FailedPrecondition, "skep on home is too old for a failover after 15s; upgrade it first, or use failover: auto")
-
-	s.add(t, knowsAuto("m", swarmv1.NodeRole_MANAGER))
-	_, err = s.tryService(t, webSpec("web", withAutoFailover, after15s))
-	wantError(t, err, codes.FailedPrecondition, "node m does not support a duration in the label skep.failover, and as a manager "+
-		"would prevent an automatic failover: upgrade skep there, or make it a worker")
 }

@@ -67,7 +67,7 @@ func checkStartOrder(view *store.View, old, service *swarmv1.Service) error {
 
 // checkSupport returns an error if the nodes could not do what the labels of a service ask for. old may be nil.
 func checkSupport(view *store.View, old, service *swarmv1.Service) error {
-	if err := validate.ManagersMeet(view.Nodes.All(), validate.NewRequirements(old.GetSpec(), service.GetSpec())); err != nil {
+	if err := validate.Managers(view.Nodes.All(), old.GetSpec(), service.GetSpec()); err != nil {
 		return err
 	}
 	if err := CheckFences(view, service, view.Services.Unordered()); err != nil {
@@ -75,17 +75,6 @@ func checkSupport(view *store.View, old, service *swarmv1.Service) error {
 	}
 	if err := CheckLeaseNodes(view, service); err != nil {
 		return unmet("%v", err)
-	}
-	return nil
-}
-
-// checkPromotion returns an error if a node would, as a manager, ignore a label that restricts a service.
-func checkPromotion(view *store.View, node *swarmv1.Node) error {
-	promoted := slices.Values([]*swarmv1.Node{node})
-	for s := range view.Services.All() {
-		if err := validate.ManagersMeet(promoted, validate.NewRequirements(nil, s.GetSpec())); err != nil {
-			return err
-		}
 	}
 	return nil
 }
@@ -192,12 +181,10 @@ func checkFence(view *store.View, owner, writer *swarmv1.Service) error {
 	return nil
 }
 
-// CheckLeaseNodes returns an error if s newly asks for an automatic failover, or for another wait, and a node cannot take
-// part in that: a manager, one with its data or its standby, or one of nodeIDs.
+// CheckLeaseNodes returns an error if s newly asks for an automatic failover, and a node cannot take
+// part in that: one with its data or its standby, or one of nodeIDs.
 func CheckLeaseNodes(view *store.View, s *swarmv1.Service, nodeIDs ...string) error {
-	old := view.Services.Get(s.GetId())
-	length := datagroup.LeaseLength(s)
-	if !failsOver(s) || failsOver(old) && (length == 0 || length == datagroup.LeaseLength(old)) {
+	if !failsOver(s) || failsOver(view.Services.Get(s.GetId())) {
 		return nil
 	}
 	mounts := localvolume.MountsOfSlot(s, localvolume.FirstSlot(s))
@@ -212,7 +199,7 @@ func CheckLeaseNodes(view *store.View, s *swarmv1.Service, nodeIDs ...string) er
 			nodeIDs = append(nodeIDs, standby.Node.ID)
 		}
 	}
-	return datagroup.CheckLeaseSupport(view, length, nodeIDs...)
+	return datagroup.CheckLeaseSupport(view, nodeIDs...)
 }
 
 func failsOver(s *swarmv1.Service) bool { return skeplabel.FailsOver(s.GetSpec().GetAnnotations()) }

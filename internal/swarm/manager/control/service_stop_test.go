@@ -3,7 +3,6 @@ package control_test
 import (
 	"testing"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -33,11 +32,4 @@ func TestStop_isNoVersionToRollBackToAndMakesUpNoRun(t *testing.T) {
 	if stopped.GetJobStatus().GetScheduleChangedAt() != nil || started.GetJobStatus().GetScheduleChangedAt() == nil {
 		t.Errorf("the schedule does not count from the start: %v", started.GetJobStatus())
 	}
-}
-
-func TestStop_isRefusedWhileAManagerWouldIgnoreIt(t *testing.T) {
-	s := newSwarm(t, node("old", swarmv1.NodeRole_MANAGER))
-	_, err := s.setStop(t, s.service(t, scheduledSpec("@daily")), true)
-	wantError(t, err, codes.FailedPrecondition,
-		"node host-old does not support the label skep.stop, and as a manager would run the service: upgrade skep there, or make it a worker")
 }

@@ -165,16 +165,11 @@ func (s *Server) replaceSpec(tx *store.Tx, service *swarmv1.Service, spec *swarm
 	if err := validate.ClusterMounts(service.GetSpec(), spec); err != nil {
 		return err
 	}
-	// Drop a pin at once. If the leader dropped it later, the client would see a concurrent change, and fail.
-	spec, err := dataspec.Unpin(tx, s.volumes, copySpec(spec))
-	if err != nil {
-		return err
-	}
+	spec = copySpec(spec)
 	view := tx.View
 	if err := resolveNetworks(view, spec); err != nil {
 		return err
 	}
-	keepDataPaths(spec.GetAnnotations().GetLabels(), service.GetSpec().GetAnnotations().GetLabels())
 	requested := spec.GetReplicated().GetReplicas()
 	spec = skeplabel.KeepReplicas(spec, service.GetSpec())
 	keepResolvedImage(spec, service.GetSpec())
@@ -207,16 +202,8 @@ func (s *Server) replaceSpec(tx *store.Tx, service *swarmv1.Service, spec *swarm
 	return nil
 }
 
-// keepDataPaths keeps the data paths of a service that skep deploy 0.3.0 updates. Only that client writes LinkedLabel.
-// It knows no data paths, and does not pin the reader of a nested directory again.
-func keepDataPaths(labels, old map[string]string) {
-	if name := string(skeplabel.DataPaths); labels[skeplabel.LinkedLabel] != "" && old[name] != "" {
-		labels[name] = cmp.Or(labels[name], old[name])
-	}
-}
-
 // keepResolvedImage gives a spec the old one's record about its image, if the client has not resolved the name
-// and the tasks go on running. Managers of older releases never resolve it.
+// and the tasks go on running.
 func keepResolvedImage(spec, old *swarmv1.ServiceSpec) {
 	record := extension.ImageRecord(old.GetTask().GetContainer())
 	isResolved := extension.ResolvedImage(spec.GetTask().GetContainer()) != nil

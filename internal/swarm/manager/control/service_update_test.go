@@ -136,7 +136,7 @@ func TestUpdateService_withTheSameSpecKeepsThePreviousOne(t *testing.T) {
 	}
 }
 
-// Managers of older releases send specs without the resolved image.
+// Clients send specs without the resolved image.
 func TestUpdateService_keepsTheResolvedImageWhileTasksGoOn(t *testing.T) {
 	s, spec := newSwarm(t), webSpec("web")
 	resolved := &swarmv1.ResolvedImage{Name: "busybox", Digest: "sha256:1"}

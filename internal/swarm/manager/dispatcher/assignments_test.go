@@ -207,7 +207,7 @@ func TestAssignments_startWithAllTasksAndTheirDependencies(t *testing.T) {
 	}
 }
 
-// Docker Engines and older releases ignore the resolved image.
+// Docker Engines ignore the resolved image.
 func TestAssignments_haveTheResolvedDigestInTheName(t *testing.T) {
 	s, resolved := swarmWithoutTimeouts(t), task("a", "n0", assigned)
 	resolved.GetSpec().GetContainer().PullOptions = &swarmv1.ContainerSpec_PullOptions{
@@ -280,7 +280,7 @@ func TestAssignments_sendNewContentToTheNextTask(t *testing.T) {
 	}
 }
 
-// Docker Engines and earlier releases would give the task an empty file.
+// Docker Engines would give the task an empty file.
 func TestAssignments_withholdSecretsWithoutData(t *testing.T) {
 	s := swarmWithoutTimeouts(t)
 	spec := &swarmv1.SecretSpec{Annotations: &swarmv1.Annotations{Name: "s"}, Driver: &swarmv1.Driver{Name: "vault"}}

@@ -27,7 +27,7 @@ type holder struct {
 
 // admit decides whether the process instance may have a node's session. Nothing on a disk tells a clone
 // from a restart; the difference is that the earlier process lives on. So a new process waits until the
-// holder has either ended or proven that. Engines and older releases name no instance.
+// holder has either ended or proven that. Engines name no instance.
 func (r *sessionTracker) admit(nodeID, instance string, now time.Time, period time.Duration) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

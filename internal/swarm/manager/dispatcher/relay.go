@@ -76,7 +76,7 @@ type relayBatch struct {
 }
 
 // heartbeat returns once the leader has recorded the caller's heartbeat. The error has the code
-// Unimplemented if the leader is Docker's, or of an older release.
+// Unimplemented if the leader is Docker's.
 func (r *relay) heartbeat(ctx context.Context, leader grpc.ClientConnInterface, sessionID string) (period time.Duration, err error) {
 	if len(sessionID) > maxSessionID {
 		return 0, errWrongID

@@ -108,7 +108,7 @@ func TestRelay_answersOnlyWhatTheLeaderHasAccepted(t *testing.T) {
 		}
 		err = newFollower(t, skepv1.UnimplementedHeartbeatsServer{}).Exchange(&beatingNode{id: "n0", session: session, left: 1})
 		if status.Code(err) != codes.Unimplemented {
-			t.Errorf("with a leader of an older release: got %v", err)
+			t.Errorf("with a Docker Engine as the leader: got %v", err)
 		}
 	})
 }

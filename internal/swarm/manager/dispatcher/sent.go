@@ -101,8 +101,8 @@ func (n *sentState) allTasks(view *store.View) map[string]uint64 {
 	return all
 }
 
-// withDigest returns the task with the digest of its resolved image in the image's name. Docker Engines and
-// older releases know only that.
+// withDigest returns the task with the digest of its resolved image in the image's name. Docker Engines
+// know only that.
 func withDigest(t *swarmv1.Task) *swarmv1.Task {
 	exact := extension.NameWithDigest(extension.ResolvedImage(t.GetSpec().GetContainer()))
 	if exact == "" {

@@ -41,18 +41,6 @@ func Quorum(nodes []*swarmv1.Node, nodeID string) (risks []string) {
 		"tasks; start or promote others", left, all)}
 }
 
-// OldLeader returns a risk if the leader, which carries a drain out, is older than 0.3.0.
-func OldLeader(nodes []*swarmv1.Node) (risks []string) {
-	for _, n := range nodes {
-		// The capability Compose came with that release.
-		if can := extension.CapabilitiesOf(n.GetDescription()); n.GetManagerStatus().GetLeader() && can.Skep && !can.Compose {
-			risks = append(risks, "the leader has an older skep, which stops all replicas at once and ignores --keep-data; "+
-				"upgrade the managers first")
-		}
-	}
-	return risks
-}
-
 // Losses returns a risk for each replica that a drain would end for good, or start elsewhere without its directory.
 func Losses(ctx context.Context, v *store.View, engines localvolume.Engines, nodeID string) (risks []string) {
 	for _, t := range Replicas(v, nodeID) {

@@ -34,16 +34,3 @@ func TestQuorum_needsAMajorityWithoutTheNode(t *testing.T) {
 		}
 	}
 }
-
-func TestOldLeader_isARisk(t *testing.T) {
-	for _, c := range []struct{ leads, isNew, want bool }{{true, false, true}, {true, true, false}, {false, false, false}} {
-		plugins := extension.Capabilities{Skep: true, Compose: c.isNew}.Plugins()
-		got := drain.OldLeader([]*swarmv1.Node{{
-			ManagerStatus: &swarmv1.ManagerStatus{Leader: c.leads},
-			Description:   &swarmv1.NodeDescription{Engine: &swarmv1.EngineDescription{Plugins: plugins}},
-		}})
-		if (len(got) > 0) != c.want {
-			t.Errorf("%+v: got %q", c, got)
-		}
-	}
-}

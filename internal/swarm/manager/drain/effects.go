@@ -18,7 +18,7 @@ import (
 func Effects(
 	v *store.View, settings localvolume.Settings, nodeID string, keepData bool, relocate func(*swarmv1.Task) bool,
 ) []string {
-	effects := []string{} // clients take null for the answer of an older manager
+	effects := []string{} // clients take null for effects that were not asked for
 	// As in the scheduler, the tasks with volumes get their places first.
 	withVolumes := slices.DeleteFunc(occupants(v, nodeID), func(t *swarmv1.Task) bool { return !records.HasSite(t) })
 	for _, t := range slices.Concat(withVolumes, slices.DeleteFunc(occupants(v, nodeID), records.HasSite)) {

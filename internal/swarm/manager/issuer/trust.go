@@ -61,7 +61,7 @@ func mayRenewWith(node *swarmv1.Node, certificate ca.Fingerprint, next *swarmv1.
 	if record.GetRequestedWith() != "" {
 		return false
 	}
-	// If an older release or Docker leads the rotation, the node's previous certificate is not on
+	// If Docker leads the rotation, the node's previous certificate is not on
 	// record. The node still needs it to fetch the new one.
 	_, err := ca.Verify(record.GetCertificate(), next.GetCaCert())
 	return err == nil

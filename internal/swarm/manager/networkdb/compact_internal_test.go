@@ -20,7 +20,7 @@ import (
 	"github.com/skep/skep/internal/testing/longtest"
 )
 
-// realNode is the client of this release, which asks for short forms.
+// realNode is the client of a node, which expands short forms.
 type realNode struct {
 	*manager
 	id    string
@@ -54,7 +54,7 @@ func addItems[M proto.Message](to map[string]proto.Message, items map[string]M) 
 	}
 }
 
-// compare returns an error if the node's state differs from that of a new node of an earlier release.
+// compare returns an error if the node's state differs from the whole entries.
 func (n *realNode) compare() error {
 	time.Sleep(2 * heartbeatInterval)
 	n.mu.Lock()

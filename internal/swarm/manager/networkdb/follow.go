@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/lib/wake"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 )
@@ -37,8 +38,6 @@ var errReplaced = status.Error(codes.Aborted, "replaced by a newer stream of thi
 // follower is the stream of one node.
 type follower struct {
 	node    string
-	patient bool // see skepv1.FollowRequest
-	compact bool // likewise
 	cancel  context.CancelCauseFunc
 	changed wake.Signal // there may be an update
 
@@ -62,6 +61,9 @@ func (s *Server) Follow(stream grpc.BidiStreamingServer[skepv1.FollowRequest, sk
 	if err != nil {
 		return err
 	}
+	if !first.GetPatient() || !first.GetCompact() { // it would misread the updates, and does better with its last state
+		return status.Error(codes.FailedPrecondition, compat.TooOld("this node").Error())
+	}
 	if err := s.ready(stream.Context()); err != nil {
 		return err
 	}
@@ -82,7 +84,7 @@ func (s *Server) register(node string, first *skepv1.FollowRequest, end context.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := &follower{
-		node: node, patient: first.GetPatient(), compact: first.GetCompact(), cancel: end, changed: wake.New(),
+		node: node, cancel: end, changed: wake.New(),
 		sent: knownVersions(first, s.epoch), acked: map[string]uint64{},
 	}
 	if old := s.followers[node]; old != nil {
@@ -129,10 +131,7 @@ func (s *Server) recordAck(f *follower, versions map[string]uint64) {
 // messages as heartbeats.
 func (s *Server) sendUpdates(ctx context.Context, f *follower, stream grpc.BidiStreamingServer[skepv1.FollowRequest, skepv1.FollowResponse]) error {
 	for epoch, hadLeader := s.epoch, time.Now(); ; epoch = "" {
-		heartbeat := heartbeatInterval
-		if f.patient {
-			heartbeat = s.heartbeat()
-		}
+		heartbeat := s.heartbeat()
 		if err := s.sendNext(f, stream, epoch, heartbeat); err != nil {
 			return err
 		}
@@ -147,7 +146,7 @@ func (s *Server) sendUpdates(ctx context.Context, f *follower, stream grpc.BidiS
 	}
 }
 
-// heartbeat returns the longest time between two messages to a node that lets it grow with the swarm.
+// heartbeat returns the longest time between two messages to a node. It grows with the swarm.
 func (s *Server) heartbeat() time.Duration {
 	nodes := s.cfg.Store.View().Nodes.Len()
 	return min(max(heartbeatInterval, time.Duration(nodes)*heartbeatPerNode), maxHeartbeat)
@@ -158,7 +157,7 @@ func (s *Server) sendNext(f *follower, stream grpc.ServerStreamingServer[skepv1.
 	s.mu.Lock()
 	unlock := sync.OnceFunc(s.mu.Unlock)
 	defer unlock()
-	updates, left := s.state.diff(f.node, f.sent, f.compact)
+	updates, left := s.state.diff(f.node, f.sent, true)
 	f.awaited = false
 	unlock()
 	p := s.packers.Get().(*packer)

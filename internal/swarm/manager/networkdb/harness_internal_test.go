@@ -122,7 +122,7 @@ func (m *manager) follow(node, epoch string, knows replica) *client {
 	ctx, hangUp := context.WithCancel(m.as(node))
 	stream, err := m.api.Follow(ctx)
 	must(m.t, err)
-	request := &skepv1.FollowRequest{Epoch: epoch, Versions: knows.versions()}
+	request := &skepv1.FollowRequest{Epoch: epoch, Versions: knows.versions(), Patient: true, Compact: true}
 	if err := stream.Send(request); !errors.Is(err, io.EOF) { // io.EOF: Recv returns the reason
 		must(m.t, err)
 	}

@@ -141,7 +141,7 @@ func hostOf(n *swarmv1.Node, network string) *skepv1.Host {
 	}
 	can := extension.CapabilitiesOf(n.GetDescription())
 	h.Tunnel, h.Key, h.OtherKey = tunnelOf(can.TunnelAddress), keyOf(can.Key), keyOf(can.OtherKey)
-	h.AnswersProbes = can.Probes && reachable(n)
+	h.AnswersProbes = can.Networks && reachable(n)
 	return h
 }
 

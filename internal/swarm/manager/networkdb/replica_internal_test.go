@@ -2,6 +2,7 @@ package networkdb
 
 import (
 	"maps"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -32,7 +33,7 @@ func (l replica) take(m *skepv1.FollowResponse) {
 		if u.GetSettings() != nil {
 			p.settings = u.GetSettings()
 		}
-		for _, m := range u.GetMembers() {
+		for _, m := range slices.Concat(u.GetMembers(), u.GetChangedMembers()) { // short forms stay as they are
 			p.items[m.GetId()] = m
 		}
 		for _, s := range u.GetServices() {

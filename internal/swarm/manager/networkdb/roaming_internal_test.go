@@ -28,7 +28,7 @@ type roamingNode struct {
 
 // follow receives the first messages of a stream, as many as take returns. It reports whether these were all.
 func (n *roamingNode) follow(m *laggingManager, limit int, take func(all int) int) bool {
-	request := &skepv1.FollowRequest{Epoch: n.epoch, Versions: n.replica.versions()}
+	request := &skepv1.FollowRequest{Epoch: n.epoch, Versions: n.replica.versions(), Patient: true, Compact: true}
 	parts := messages(m.state, "n0", knownVersions(request, m.epoch), limit)
 	taken := take(len(parts))
 	for _, part := range parts[:taken] {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 
 	skepv1 "github.com/skep/skep/api/skep/v1"
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/swarm/manager/store"
 )
 
@@ -90,7 +92,7 @@ func TestFollow_endsAfterALongTimeWithoutALeader(t *testing.T) {
 			for err == nil {
 				_, err = f.stream.Recv()
 			}
-			if took := time.Since(began); status.Code(err) != codes.Unavailable || took < want || took > want+2*heartbeatInterval {
+			if took := time.Since(began); status.Code(err) != codes.Unavailable || took < want || took > want+2*f.server.heartbeat() {
 				t.Errorf("%d nodes: the stream ended after %v with %v, want Unavailable after %v", size, took, err, want)
 			}
 		})
@@ -188,22 +190,30 @@ func TestFollow_doesNotWaitForASlowReader(t *testing.T) {
 	})
 }
 
-func TestFollow_sendsFewerHeartbeatsInALargeSwarmOnlyToNodesThatExpectIt(t *testing.T) {
-	for patient, want := range map[bool]time.Duration{false: heartbeatInterval, true: maxHeartbeat} {
-		synctest.Test(t, func(t *testing.T) {
-			m := startManager(t, hasLeader, manyNodes(1000)...)
-			synctest.Wait() // the server wakes all streams at its start
-			stream, err := m.api.Follow(m.as("n1"))
-			must(t, err)
-			must(t, stream.Send(&skepv1.FollowRequest{Patient: patient}))
-			f := &client{manager: m, stream: stream, replica: replica{}}
-			announced, began := time.Duration(f.next().GetKeepaliveMs())*time.Millisecond, time.Now()
-			f.next()
-			if took := time.Since(began); took != want || max(announced, heartbeatInterval) != want {
-				t.Errorf("patient %v: a heartbeat after %v, announced as %v, want %v", patient, took, announced, want)
-			}
-		})
-	}
+func TestFollow_sendsFewerHeartbeatsInALargeSwarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := startManager(t, hasLeader, manyNodes(1000)...)
+		synctest.Wait() // the server wakes all streams at its start
+		f := m.follow("n1", "", replica{})
+		announced := time.Duration(f.next().GetKeepaliveMs()) * time.Millisecond
+		began := time.Now()
+		f.next()
+		if took := time.Since(began); took != maxHeartbeat || announced != maxHeartbeat {
+			t.Errorf("a heartbeat after %v, announced as %v, want %v", took, announced, maxHeartbeat)
+		}
+	})
+}
+
+func TestFollow_refusesANodeThatWouldMisreadTheUpdates(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := startManager(t, hasLeader, manyNodes(2)...)
+		stream, err := m.api.Follow(m.as("n1"))
+		must(t, err)
+		must(t, stream.Send(&skepv1.FollowRequest{Patient: true}))
+		if _, err := stream.Recv(); !strings.Contains(fmt.Sprint(err), compat.Remedy) {
+			t.Errorf("got %v, want the refusal", err)
+		}
+	})
 }
 
 // exhaustPace makes all changes wait for the next heartbeat, as in a burst.

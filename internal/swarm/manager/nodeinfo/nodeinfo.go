@@ -213,7 +213,7 @@ func (p *reservations) result() *Reserved {
 func machineOf(n *swarmv1.Node) Node {
 	can := extension.CapabilitiesOf(n.GetDescription())
 	return Node{
-		Skep: can.Skep, EngineAPI: can.EngineAPI, Multiplexes: can.Multiplexes,
+		Skep: can.Skep, EngineAPI: can.EngineAPI, Multiplexes: can.Skep && !extension.IsTooOld(n),
 		ID: n.GetId(), Name: n.GetDescription().GetHostname(), Addr: n.GetStatus().GetAddr(),
 		Labels:  n.GetSpec().GetAnnotations().GetLabels(),
 		Active:  tasks.Availability(n) == swarmv1.NodeSpec_ACTIVE,

@@ -9,6 +9,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/nodeinfo"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/testing/leaktest"
 )
 
@@ -35,7 +36,7 @@ func TestFollow(t *testing.T) {
 			Id: "a", Spec: &swarmv1.NodeSpec{Annotations: &swarmv1.Annotations{Labels: map[string]string{"disk": "ssd"}}},
 			Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY, Addr: "10.0.0.1"},
 			Description: &swarmv1.NodeDescription{Hostname: "n1", Engine: &swarmv1.EngineDescription{
-				Plugins: []*swarmv1.PluginDescription{{Type: "Engine API", Name: "read"}},
+				Plugins: extension.Capabilities{Skep: true, EngineAPI: "read"}.Plugins(),
 			}},
 		})
 	})

@@ -47,8 +47,8 @@ func running(options string) *swarmv1.Task {
 	return &swarmv1.Task{ServiceAnnotations: &swarmv1.Annotations{Labels: map[string]string{skeplabel.Run: options}}}
 }
 
-func supportsRun(n *swarmv1.Node) {
-	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, &swarmv1.PluginDescription{Type: "Service label", Name: skeplabel.Run})
+func withSkep(n *swarmv1.Node) {
+	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, extension.Capabilities{Skep: true}.Plugins()...)
 }
 
 // withClusterSocket returns a task that asks for the socket that shows all nodes.
@@ -65,35 +65,15 @@ func withReadSocket() *swarmv1.Task {
 	return task
 }
 
-func supportsReadSocket(n *swarmv1.Node) {
-	can := extension.Capabilities{ReadSocket: true}
-	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, can.Plugins()...)
-}
-
 func withTmpfsOwner() *swarmv1.Task {
 	owned := &swarmv1.Mount{Type: swarmv1.Mount_TMPFS, TmpfsOptions: &swarmv1.Mount_TmpfsOptions{Options: `[["gid","5"]]`}}
 	container := &swarmv1.ContainerSpec{Mounts: []*swarmv1.Mount{owned}}
 	return &swarmv1.Task{Spec: &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}}}
 }
 
-func supportsTmpfsOwner(n *swarmv1.Node) {
-	can := extension.Capabilities{TmpfsOwner: true}
-	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, can.Plugins()...)
-}
-
-func supportsSocket(n *swarmv1.Node) {
-	can := extension.Capabilities{Socket: true}
-	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, can.Plugins()...)
-}
-
 func withBoundPort() *swarmv1.Task {
 	labels := map[string]string{skeplabel.Publish: "127.0.0.1:80"}
 	return &swarmv1.Task{ServiceAnnotations: &swarmv1.Annotations{Labels: labels}}
-}
-
-func supportsPublish(n *swarmv1.Node) {
-	can := extension.Capabilities{Publish: true}
-	n.Description.Engine.Plugins = append(n.Description.Engine.Plugins, can.Plugins()...)
 }
 
 func withGPUs(kind string, names ...string) func(*swarmv1.Node) {
@@ -108,8 +88,8 @@ func withGPUs(kind string, names ...string) func(*swarmv1.Node) {
 
 func TestPlace_givesEachTaskItsOwnGPU(t *testing.T) {
 	f := nodeset.New()
-	f.Update(node("a", supportsRun, withGPUs("gpu", "a1", "a2")))
-	f.Update(node("b", supportsRun, withGPUs("gpu", "b1")))
+	f.Update(node("a", withSkep, withGPUs("gpu", "a1", "a2")))
+	f.Update(node("b", withSkep, withGPUs("gpu", "b1")))
 	var got []string
 	places := f.Place(nodeset.NewGroup(running("--gpus 1"), nil, nodeset.Spread), 5, time.Unix(1e9, 0))
 	for _, p := range places {
@@ -163,23 +143,23 @@ func TestFits(t *testing.T) {
 		{name: "a constraint on this node alone", task: &swarmv1.Task{Spec: &swarmv1.TaskSpec{Placement: &swarmv1.Placement{Constraints: []string{"node.id==m"}}}}, want: "scheduling constraints not satisfied on 1 node"},
 		{name: "a constraint that nobody can read", task: &swarmv1.Task{Spec: &swarmv1.TaskSpec{Placement: &swarmv1.Placement{Constraints: []string{"?"}}}}, want: "scheduling constraints not satisfied on 1 node"},
 		{name: "options of docker run on a stock engine", task: running("--pid host"), want: "label skep.run not supported on 1 node"},
-		{name: "options of docker run", node: node("n", supportsRun), task: running("--pid host")},
-		{name: "a bound port", node: node("n", supportsPublish), task: withBoundPort()},
+		{name: "options of docker run", node: node("n", withSkep), task: running("--pid host")},
+		{name: "a bound port", node: node("n", withSkep), task: withBoundPort()},
 		{name: "that on a stock engine", task: withBoundPort(), want: "label skep.publish not supported on 1 node"},
-		{name: "the socket that reads", node: node("n", supportsReadSocket), task: withReadSocket()},
+		{name: "the socket that reads", node: node("n", withSkep), task: withReadSocket()},
 		{
-			name: "the socket that reads on an older node", node: node("n", manager, supportsSocket),
+			name: "the socket that reads without skep", node: node("n", manager),
 			task: withReadSocket(), want: "label skep.socket=read not supported on 1 node",
 		},
-		{name: "a tmpfs with an owner", node: node("n", supportsTmpfsOwner), task: withTmpfsOwner()},
-		{name: "that tmpfs on an older node", task: withTmpfsOwner(), want: "tmpfs with uid or gid not supported on 1 node"},
-		{name: "the cluster's socket", node: node("n", manager, supportsSocket), task: withClusterSocket()},
-		{name: "that socket on a worker", node: node("n", supportsSocket), task: withClusterSocket(), want: noSocket},
-		{name: "that socket on an older manager", node: node("n", manager), task: withClusterSocket(), want: noSocket},
-		{name: "a GPU", node: node("n", supportsRun, withGPUs("NVIDIA-GPU", "u1")), task: running("--gpus 1")},
-		{name: "more GPUs than there are", node: node("n", supportsRun, withGPUs("gpu", "u1")), task: running("--gpus 2"), want: "insufficient resources on 1 node"},
-		{name: "all GPUs", node: node("n", supportsRun, withGPUs("gpu", "u1", "u2")), task: running("--gpus all")},
-		{name: "all GPUs where there are none", node: node("n", supportsRun), task: running("--gpus all"), want: "insufficient resources on 1 node"},
+		{name: "a tmpfs with an owner", node: node("n", withSkep), task: withTmpfsOwner()},
+		{name: "that tmpfs on a plain engine", task: withTmpfsOwner(), want: "tmpfs with uid or gid not supported on 1 node"},
+		{name: "the cluster's socket", node: node("n", manager, withSkep), task: withClusterSocket()},
+		{name: "that socket on a worker", node: node("n", withSkep), task: withClusterSocket(), want: noSocket},
+		{name: "that socket on a manager of Docker", node: node("n", manager), task: withClusterSocket(), want: noSocket},
+		{name: "a GPU", node: node("n", withSkep, withGPUs("NVIDIA-GPU", "u1")), task: running("--gpus 1")},
+		{name: "more GPUs than there are", node: node("n", withSkep, withGPUs("gpu", "u1")), task: running("--gpus 2"), want: "insufficient resources on 1 node"},
+		{name: "all GPUs", node: node("n", withSkep, withGPUs("gpu", "u1", "u2")), task: running("--gpus all")},
+		{name: "all GPUs where there are none", node: node("n", withSkep), task: running("--gpus all"), want: "insufficient resources on 1 node"},
 		{name: "another name of the platform", task: &swarmv1.Task{Spec: platforms(&swarmv1.Platform{Os: "windows"}, &swarmv1.Platform{Os: "linux", Architecture: "amd64"})}},
 		{name: "another platform", task: &swarmv1.Task{Spec: platforms(&swarmv1.Platform{Os: "linux", Architecture: "arm64"})}, want: "unsupported platform on 1 node"},
 		{name: "a port in use", task: &swarmv1.Task{Endpoint: published(tcp, host, 8080)}, want: "host-mode port already in use on 1 node"},

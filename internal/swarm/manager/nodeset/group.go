@@ -199,17 +199,17 @@ func (g *Group) check(n *swarmv1.Node) reason {
 	switch {
 	case g.missingPlugin(n.GetDescription().GetEngine()) != nil:
 		return plugins
-	case g.run && !extension.CapabilitiesOf(n.GetDescription()).RunOptions:
+	case g.run && !hasSkep(n):
 		return runOptions
-	case g.bound && !extension.CapabilitiesOf(n.GetDescription()).Publish:
+	case g.bound && !hasSkep(n):
 		return boundPorts
-	case g.reads && !extension.CapabilitiesOf(n.GetDescription()).ReadSocket:
+	case g.reads && !hasSkep(n):
 		return readSocket
-	case g.tmpfsOwner && !extension.CapabilitiesOf(n.GetDescription()).TmpfsOwner:
+	case g.tmpfsOwner && !hasSkep(n):
 		return tmpfsOwner
 	case !g.constraints.Match(n):
 		return constraints
-	case g.socket && (n.GetRole() != swarmv1.NodeRole_MANAGER || !extension.CapabilitiesOf(n.GetDescription()).Socket):
+	case g.socket && (n.GetRole() != swarmv1.NodeRole_MANAGER || !hasSkep(n)):
 		return socket
 	case !constraint.RunsOn(g.platforms, n.GetDescription().GetPlatform()):
 		return platforms
@@ -243,3 +243,5 @@ func (g *Group) MissingPlugin(n *swarmv1.Node) string {
 	}
 	return strings.ToLower(missing.kind) + " plugin " + missing.name
 }
+
+func hasSkep(n *swarmv1.Node) bool { return extension.CapabilitiesOf(n.GetDescription()).Skep }

@@ -21,7 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
-var current = extension.Capabilities{Skep: true, EngineAPI: "full", OneOffs: true}
+var current = extension.Capabilities{Skep: true, EngineAPI: "full"}
 
 func node(id string, can extension.Capabilities) *swarmv1.Node {
 	return &swarmv1.Node{
@@ -128,8 +128,8 @@ func TestCreate_refuses(t *testing.T) {
 		"options for its entrypoint":    {current, database(volume("data")), []string{"--single"}, "own command"},
 		"the copy of a global service":  {current, global, []string{"psql"}, "own copy"},
 		"a volume named after its ID":   {current, database(volume("{{.Service.ID}}")), []string{"psql"}, "other data"},
-		"an old node":                   {extension.Capabilities{Skep: true, EngineAPI: "full"}, database(), nil, "too old"},
-		"a closed engine":               {extension.Capabilities{Skep: true, OneOffs: true}, database(), nil, "--engine-api"},
+		"a node without skep":           {extension.Capabilities{}, database(), nil, "has no skep"},
+		"a closed engine":               {extension.Capabilities{Skep: true}, database(), nil, "--engine-api"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := newSwarm(t, node("n1", c.can), c.service).create(c.command...)
@@ -145,8 +145,8 @@ func TestCreate_choosesNodes(t *testing.T) {
 		Id: "t", ServiceId: "db", Slot: 1, NodeId: "n2", Status: &swarmv1.TaskStatus{State: swarmv1.TaskState_FAILED},
 	}
 	directory := &swarmv1.Mount{Type: swarmv1.Mount_BIND, Source: "/srv/db", Target: "/data"}
-	for want, service := range map[string]*swarmv1.Service{"node.id!=old": database(), "node.id==n2": database(directory)} {
-		s := newSwarm(t, node("n1", current), node("n2", current), node("old", extension.Capabilities{Skep: true}),
+	for want, service := range map[string]*swarmv1.Service{"node.id!=plain": database(), "node.id==n2": database(directory)} {
+		s := newSwarm(t, node("n1", current), node("n2", current), node("plain", extension.Capabilities{}),
 			service, store.Copy(replica))
 		if got := s.mustCreate("psql").GetSpec().GetTask().GetPlacement().GetConstraints(); !slices.Equal(got, []string{want}) {
 			t.Errorf("got the constraints %v, want %s", got, want)

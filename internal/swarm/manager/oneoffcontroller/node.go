@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -73,8 +74,10 @@ func excludeUnfit(v *store.View, s *swarmv1.Service) (constraints []string, err 
 func checkNode(n *swarmv1.Node) error {
 	switch can := extension.CapabilitiesOf(n.GetDescription()); {
 	case n == nil:
-	case !can.OneOffs:
-		return refuse("node %s has no skep, or one that is too old for skep run; upgrade it", localvolume.NodeOf(n))
+	case !can.Skep:
+		return refuse("node %s has no skep, which skep run needs", localvolume.NodeOf(n))
+	case extension.IsTooOld(n):
+		return refuse("%v", compat.TooOld(localvolume.NodeOf(n).String()))
 	case can.EngineAPI != "full":
 		return refuse("managers cannot attach to containers on node %s; see --engine-api of its skep", localvolume.NodeOf(n))
 	}

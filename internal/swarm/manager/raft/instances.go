@@ -39,7 +39,7 @@ func (i *instances) set(id uint64, instance string) {
 // addr is the address that the caller announces.
 func (n *Node) checkInstance(ctx context.Context, from uint64, addr string) error {
 	sent := metadata.ValueFromIncomingContext(ctx, transport.InstanceKey)
-	if len(sent) == 0 || n.instances.has(from, sent[0]) { // Docker and older releases send none
+	if len(sent) == 0 || n.instances.has(from, sent[0]) { // Docker sends none
 		return nil
 	}
 	known := n.transport.Addr(from)

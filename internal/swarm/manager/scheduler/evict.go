@@ -8,7 +8,6 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/extension"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -24,7 +23,7 @@ func (cs *clusterState) planEvictions(r *round) {
 		}
 		disallowed := func(t *swarmv1.Task) (mustLeave bool) {
 			s := r.view.Services.Get(t.GetServiceId())
-			cs.visit(t, func() { mustLeave = ignoresLabels(n, t) || constraints.violated(s, t, before, n) })
+			cs.visit(t, func() { mustLeave = constraints.violated(s, t, before, n) })
 			return mustLeave
 		}
 		for _, t := range tasksToEvict(n, slices.Collect(r.view.Tasks.ByNode(id)), disallowed) {
@@ -32,15 +31,6 @@ func (cs *clusterState) planEvictions(r *round) {
 		}
 	}
 	clear(cs.changedNodes)
-}
-
-// ignoresLabels reports whether a node is known to ignore a label that restricts t, as after a downgrade. The node
-// would open the task's ports on all addresses, or give it the full socket.
-func ignoresLabels(n *swarmv1.Node, t *swarmv1.Task) bool {
-	d := n.GetDescription()
-	opensPorts := skeplabel.HasPublish(t.GetServiceAnnotations()) && !extension.CapabilitiesOf(d).Publish
-	givesSocket := skeplabel.WantsReadSocket(t.GetSpec()) && !extension.CapabilitiesOf(d).ReadSocket
-	return len(d.GetEngine().GetPlugins()) > 0 && (opensPorts || givesSocket)
 }
 
 // constraintCache caches parsed constraints by spec, because many tasks share one spec.

@@ -40,7 +40,7 @@ func TestRun_evictsTasksFromNodesThatViolateConstraints(t *testing.T) {
 func TestRun_evictsTasksWithTheClustersSocketFromADemotedManager(t *testing.T) {
 	s := newSwarm(t, ready("a", func(n *swarmv1.Node) {
 		n.Role = swarmv1.NodeRole_MANAGER
-		n.Description.Engine = &swarmv1.EngineDescription{Plugins: extension.Capabilities{Socket: true}.Plugins()}
+		n.Description.Engine = &swarmv1.EngineDescription{Plugins: extension.Capabilities{Skep: true}.Plugins()}
 	}))
 	container := &swarmv1.ContainerSpec{
 		Labels: map[string]string{skeplabel.Socket: skeplabel.SocketCluster},
@@ -50,38 +50,6 @@ func TestRun_evictsTasksWithTheClustersSocketFromADemotedManager(t *testing.T) {
 	s.settled()
 	s.node("a", func(n *swarmv1.Node) { n.Role = swarmv1.NodeRole_WORKER })
 	s.until("the task is evicted", func(v *store.View) bool { return slices.Equal(rejected(v), []string{"ui.1"}) })
-}
-
-func TestRun_evictsTasksWithTheReadSocketFromADowngradedNode(t *testing.T) {
-	reports := func(can extension.Capabilities) func(*swarmv1.Node) {
-		return func(n *swarmv1.Node) {
-			n.Description = swarmv1.Shallow(n.GetDescription())
-			n.Description.Engine = &swarmv1.EngineDescription{Plugins: can.Plugins()}
-		}
-	}
-	s := newSwarm(t, ready("a", reports(extension.Capabilities{Skep: true, ReadSocket: true})))
-	container := &swarmv1.ContainerSpec{Labels: map[string]string{skeplabel.Socket: skeplabel.SocketRead}}
-	s.create(service("proxy", 1, &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: container}})...)
-	s.settled()
-	s.node("a", reports(extension.Capabilities{Skep: true}))
-	s.until("the task is evicted", func(v *store.View) bool { return slices.Equal(rejected(v), []string{"proxy.1"}) })
-}
-
-func TestRun_evictsTasksWithBoundPortsFromADowngradedNode(t *testing.T) {
-	reports := func(can extension.Capabilities) func(*swarmv1.Node) {
-		return func(n *swarmv1.Node) {
-			n.Description = swarmv1.Shallow(n.GetDescription())
-			n.Description.Engine = &swarmv1.EngineDescription{Plugins: can.Plugins()}
-		}
-	}
-	s := newSwarm(t, ready("a", reports(extension.Capabilities{Skep: true, Publish: true})))
-	bound := service("db", 1, &swarmv1.TaskSpec{})
-	labels := map[string]string{skeplabel.Publish: "127.0.0.1:5432"}
-	bound[1].(*swarmv1.Task).ServiceAnnotations = &swarmv1.Annotations{Labels: labels}
-	s.create(slices.Concat(bound, service("web", 1, &swarmv1.TaskSpec{}))...)
-	s.settled()
-	s.node("a", reports(extension.Capabilities{Skep: true}))
-	s.until("the task is evicted", func(v *store.View) bool { return slices.Equal(rejected(v), []string{"db.1"}) })
 }
 
 // An update that changes constraints replaces tasks at its own pace, even after a leader change or

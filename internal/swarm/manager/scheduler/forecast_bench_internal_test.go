@@ -47,7 +47,7 @@ func BenchmarkForecast(b *testing.B) {
 
 func capableNode(id string) *swarmv1.Node {
 	can := extension.Capabilities{
-		Skep: true, EngineAPI: "full", MovesVolumes: true, Socket: true, Compose: true, StackData: true, Leases: true, Networks: true,
+		Skep: true, EngineAPI: "full", MovesVolumes: true, Networks: true,
 	}
 	return &swarmv1.Node{
 		Id: id, Spec: &swarmv1.NodeSpec{}, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY},

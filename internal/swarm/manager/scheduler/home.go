@@ -3,16 +3,13 @@ package scheduler
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
-	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -160,15 +157,9 @@ func (p *homePlan) bestNode(b *datagroup.Bundle, open []*datagroup.Bundle) (best
 // rank returns the drawbacks of a node as the home of b, the gravest first. ofStack has the stack's bundles
 // without a home.
 func (p *homePlan) rank(n *swarmv1.Node, b *datagroup.Bundle, ofStack []*datagroup.Bundle) []int {
-	var unable, addresses, unwanted, failing int
+	var unable, addresses, failing int
 	id := n.GetId()
 	for _, r := range p.replicas[b] {
-		// An older skep deploy lists the constraints of services that it creates later, and the node of its own plan.
-		for _, text := range skeplabel.LinkedOf(r.first().GetServiceAnnotations()).Constraints {
-			wanted, _ := constraint.Parse([]string{text})
-			unwanted += oneIf(!wanted.Match(n))
-			unable += oneIf(!wanted.Match(n) && !strings.HasPrefix(text, "node.hostname=="))
-		}
 		unable += oneIf(!p.cs.nodes.MayFit(r.requirements, id))
 		addresses += oneIf(p.cs.machineOf(p.round.view, r.group) == id)
 		failing += oneIf(p.cs.nodes.KeepsFailing(r.requirements, id, p.round.now))
@@ -186,7 +177,6 @@ func (p *homePlan) rank(n *swarmv1.Node, b *datagroup.Bundle, ofStack []*datagro
 		distance,                 // where the data of an import or a restore is, or was
 		-addresses,               // replicas that clients reach at this machine
 		-p.stacks[id][b.Stack],   // other data of the stack
-		unwanted,                 // the plan of an older skep deploy
 		failing,                  // repeated failures before the data was created
 		p.misfits(n, ofStack...), // data of the stack that would need another home
 		oneIf(hasFullDisk(n)),

@@ -106,9 +106,6 @@ func pairs(m map[string]string) string { return strings.Trim(fmt.Sprint(m)[len("
 const ofBlog = " " + swarmv1.LabelStack + "=blog"
 
 func TestHomes_comeTrueInAnyOrderOfStarts(t *testing.T) {
-	linked := func(constraint string) string {
-		return skeplabel.LinkedLabel + `={"Constraints":["` + constraint + `"]}`
-	}
 	for _, c := range []struct{ name, before, stack, want string }{
 		{"one home", "", "db v1, cache v2, web, php /site", "/site:a v1:a v2:a"},
 		{"stacks spread", "blog v0" + ofBlog, "db v1, php v2", "v1:b v2:b"},
@@ -121,9 +118,6 @@ func TestHomes_comeTrueInAnyOrderOfStarts(t *testing.T) {
 		{"but take it if they must", "", "api 2G node.id==a, db v1 3G", "v1:a"},
 		{"no node suits all", "", "db v1 7G, php v2 7G node.id==a, job v1 v3", "v1:b v2:a v3:b"},
 		{"nested paths", "old v0", "db /p/db, backup /p:ro node.id==b", "/p:b /p/db:b"},
-		{"the node of an older client", "", "db v1 " + linked("node.hostname==b"), "v1:b"},
-		{"records outrank that node", "old v0 node.id==c", "db v1 " + linked("node.hostname==b"), "v1:c"},
-		{"but not its later services", "old v0 node.id==c", "db v1 " + linked("node.id==b"), "v1:b"},
 	} {
 		for _, order := range []string{"together", "forward", "backward"} {
 			t.Run(c.name+"/"+order, func(t *testing.T) {

@@ -112,7 +112,7 @@ func (p Preview) placeLoads(replaced []string, loads []*datagroup.Bundle) (nodes
 // problemOfLoad returns the reason why the home that a load has got is no good, or nil.
 func (p *homePlan) problemOfLoad(b *datagroup.Bundle) error {
 	if len(b.Candidates) == 0 {
-		return records.Conflict("no node can take %s: that needs one which is up, has skep 0.4.0 or later, and has the other "+
+		return records.Conflict("no node can take %s: that needs one which is up, has skep, and has the other "+
 			"paths of its services; see docker node ls", words.List(b.New))
 	}
 	problem := p.problems[b.New[0]]

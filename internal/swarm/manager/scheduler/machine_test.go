@@ -22,13 +22,13 @@ func onMachine(hostname, address string, plugins ...*swarmv1.PluginDescription) 
 
 // While tasks move from engines to skep, each machine is two nodes with the same volumes.
 func TestRun_aReplicaFindsItsLocalVolumeOnSkepsNodeOfTheMachine(t *testing.T) {
-	skep := &swarmv1.PluginDescription{Type: "Engine API", Name: "full"}
+	skep := extension.Capabilities{Skep: true, EngineAPI: "full"}.Plugins()
 	all := service("db", 1, mounting("data", ""))
 	old := tasks.New(nil, all[0].(*swarmv1.Service), 1, "", time.Now())
 	old.Id, old.NodeId = "old", "engine2"
 	old.DesiredState, old.Status = swarmv1.TaskState_SHUTDOWN, stoppedAfterRunning()
 	there := []store.Object{
-		old, ready("skep1", onMachine("m1", "10.0.0.1", skep)), ready("skep2", onMachine("m2", "10.0.0.2", skep)),
+		old, ready("skep1", onMachine("m1", "10.0.0.1", skep...)), ready("skep2", onMachine("m2", "10.0.0.2", skep...)),
 		ready("engine2", onMachine("m2", "10.0.0.2"), available(swarmv1.NodeSpec_PAUSE)),
 	}
 	there = append(there, service("other", 2, constrained("node.id==skep2"))...) // it is busier

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/advice"
@@ -190,6 +191,8 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 		problem, repair = "is not connected", "bring the node back"
 	case extension.ShutdownOf(n) != extension.NoShutdown:
 		problem, repair = "is shutting down", "the task starts when the node is back"
+	case extension.IsTooOld(n):
+		problem, repair = "has a skep older than "+compat.Previous, compat.Remedy
 	case site.Apart != nil:
 		problem = fmt.Sprintf("lacks the volume %s: that is on %s", site.Apart.Name, site.Apart.Node)
 	case availability == swarmv1.NodeSpec_DRAIN:

@@ -13,7 +13,6 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // volumeMove is a plan to take a volume along to the node that its replica can run on.
@@ -90,7 +89,7 @@ func (cs *clusterState) reserveForFollowers(r *round, first *group, moving *data
 // reserveTarget reserves one of the targets for the task of g. If it can, it keeps the task's data with the other data
 // that tasks mount together with it.
 func (cs *clusterState) reserveTarget(r *round, g *group, targets []string) (places []nodeset.Placement) {
-	linked := datagroup.Link(r.view, skeplabel.Linked{}, g.site.Volumes...)
+	linked := datagroup.Link(r.view, g.site.Volumes...)
 	for _, planned := range r.volumeMoves {
 		if slices.Contains(linked.Names, planned.volume) {
 			linked.Home = planned.placement.Node.GetId()

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/version"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -204,6 +206,7 @@ func TestRun_aTaskWithABindMountStaysOnItsMachineInATakeover(t *testing.T) {
 		return func(n *swarmv1.Node) {
 			n.Description.Hostname, n.Status.Addr = "m", "10.0.0.2"
 			n.Description.Engine = &swarmv1.EngineDescription{Plugins: []*swarmv1.PluginDescription{{Type: plugin}}}
+			n.Description.Engine.Labels = map[string]string{skeplabel.Version: version.Version}
 		}
 	}
 	spec := mounting("/srv", "")

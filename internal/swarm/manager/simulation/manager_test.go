@@ -58,8 +58,8 @@ type manager struct {
 	working sync.WaitGroup
 }
 
-// olderManager takes task statuses only as calls, like older releases.
-const olderManager = "m3"
+// managerWithoutStreams takes task statuses only as calls, like Docker's managers.
+const managerWithoutStreams = "m3"
 
 func newManager(id string, members func() []*swarmv1.WeightedPeer, log *slog.Logger) *manager {
 	m := &manager{id: id, log: log.With("at", id), store: store.New(), answers: servers{}}
@@ -67,7 +67,7 @@ func newManager(id string, members func() []*swarmv1.WeightedPeer, log *slog.Log
 	m.allocator = allocator.New(allocator.Config{Store: m.store, Logger: m.log})
 	m.control = control.New(control.Config{Store: m.store, Raft: fakeRaft{}, Logger: m.log})
 	swarmv1.RegisterDispatcherServer(m.answers, m.dispatcher)
-	if id != olderManager {
+	if id != managerWithoutStreams {
 		skepv1.RegisterStatusesServer(m.answers, m.dispatcher)
 	}
 	return m

@@ -14,7 +14,7 @@ type Status struct {
 	// the node's answers about its data is there only on request.
 	Risks, Immovable []string
 	// Effects says what a drain would do with each task of the node. It comes with the risks that need a request, and
-	// describes a drain with --keep-data unless Immovable was requested too. Older managers leave it out.
+	// describes a drain with --keep-data unless Immovable was requested too.
 	Effects []string
 	// Moving has all that is under way.
 	Moving []string

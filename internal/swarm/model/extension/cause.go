@@ -56,7 +56,7 @@ type Task struct {
 	Cause *swarmv1.Cause `json:",omitempty"`
 }
 
-// UnmarshalJSON classifies the text of a task without a cause, as Docker's swarm mode and older managers send it.
+// UnmarshalJSON classifies the text of a task without a cause, as Docker's swarm mode sends it.
 func (t *Task) UnmarshalJSON(data []byte) error {
 	type withoutMethods Task
 	err := json.Unmarshal(data, (*withoutMethods)(t))

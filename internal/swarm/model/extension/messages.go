@@ -9,7 +9,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
-// This file has the status messages that classify.go and older releases recognize.
+// This file has the status messages that classify.go recognizes.
 
 const (
 	// MessageEvicted is the message of a task that the scheduler rejects because it cannot stay on its node.

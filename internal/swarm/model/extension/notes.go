@@ -10,7 +10,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
-// MinReadyTimeout is the least TaskNotes.ReadyWithin. Released managers set only MustGetReady, and mean this time.
+// MinReadyTimeout is the least TaskNotes.ReadyWithin. It applies if a stored task has only MustGetReady.
 const MinReadyTimeout = 2 * time.Minute
 
 // TaskNotes are facts that managers store with a task, for its agent and for the next leader.

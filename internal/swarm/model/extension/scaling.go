@@ -2,7 +2,6 @@ package extension
 
 import (
 	"fmt"
-	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
@@ -21,7 +20,7 @@ func ShownUpdateStatus(s *swarmv1.Service) *swarmv1.UpdateStatus {
 	if scaling == nil {
 		return status
 	}
-	if status == nil || strings.HasPrefix(status.GetMessage(), prefixScaled) { // earlier releases stored it there
+	if status == nil || isStoredScaling(status) {
 		return &swarmv1.UpdateStatus{
 			State: swarmv1.UpdateStatus_COMPLETED, Message: scaling.GetMessage(),
 			StartedAt: scaling.GetAt(), CompletedAt: scaling.GetAt(),

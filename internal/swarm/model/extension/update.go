@@ -14,20 +14,16 @@ const (
 	suffixMigration = "; waiting for a task that accepts no connections yet, because it may be migrating its data"
 )
 
-// UpdateReason returns why a service is being updated, or UNSTATED if it is not. Releases before 0.3.0 store the reason
-// only as a message.
+// UpdateReason returns why a service is being updated, or UNSTATED if it is not.
 func UpdateReason(s *swarmv1.Service) swarmv1.UpdateStatus_Reason {
 	switch u := s.GetUpdateStatus(); {
 	case u.GetState() != swarmv1.UpdateStatus_UPDATING:
 		return swarmv1.UpdateStatus_UNSTATED
 	case u.GetReason() != swarmv1.UpdateStatus_UNSTATED:
 		return u.GetReason()
-	case strings.HasSuffix(u.GetMessage(), suffixContent):
-		return swarmv1.UpdateStatus_NEW_CONTENT
-	case strings.HasPrefix(u.GetMessage(), MessageRemainingNodes):
-		return swarmv1.UpdateStatus_REMAINING_NODES
+	default:
+		return reasonInMessage(u.GetMessage())
 	}
-	return swarmv1.UpdateStatus_NEW_SPEC
 }
 
 // ContentMessage returns the message of an update with the reason NEW_CONTENT.

@@ -8,7 +8,7 @@ import (
 
 // Wait is why a manager lets a task wait. The zero value means that the task need not wait.
 //
-// Older clients and managers know only the text, so its first words must not change.
+// Stored tasks may have only the text, so its first words must not change.
 type Wait struct {
 	Text  string // the error of the task's status
 	Cause *swarmv1.Cause

@@ -107,7 +107,7 @@ func (e Entry) Text() string {
 	} else if len(d.Changes) > 0 && d.Changes[0].Action == RestoreAction && len(d.Changes[0].Fields) > 0 {
 		what = "restore of " + d.Changes[0].Fields[0]
 	}
-	return fmt.Sprintf("release %d: %s, %s", d.Number, what, d.Outcome)
+	return fmt.Sprintf("deploy %d: %s, %s", d.Number, what, d.Outcome)
 }
 
 // RestoreAction is the Action of the changes that the restore of a snapshot makes. Their only field names the snapshot.

@@ -31,7 +31,7 @@ func Path(stack string) string { return StacksPath + "/" + stack + "/deploys" }
 // History is what a stack's viewers may know of its deploys. Fields are only added, here and in the types below.
 type History struct {
 	Deploys []Deploy // newest first
-	// Events are newest first. Managers before release 0.5.0 send none.
+	// Events are newest first.
 	Events []Event `json:",omitempty"`
 	// InUse has the IDs of the networks, secrets and configs that rollbacks need.
 	InUse []string `json:",omitempty"`

@@ -73,7 +73,7 @@ type Part struct {
 	SetsAside bool
 }
 
-// Pass is one Copy of an attempt. Nodes before release 0.3.0 know neither Live nor Continues.
+// Pass is one Copy of an attempt.
 type Pass struct {
 	Attempt string
 	// Live lets containers write meanwhile. Only the data of a pass without it can be installed.
@@ -161,7 +161,7 @@ type Usage struct {
 	IsBusy bool
 	// Path is where the files are, without symbolic links. It is empty for a volume that has them in the engine's directory.
 	Path string
-	// OlderBase is the argument of OlderPath for the older copies of Path. Nodes of release 0.4.0 leave it empty.
+	// OlderBase is the argument of OlderPath for the older copies of Path.
 	OlderBase string
 }
 

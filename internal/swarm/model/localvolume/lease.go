@@ -26,7 +26,7 @@ func WaitFor(length time.Duration) time.Duration { return length + time.Second +
 // to take over by itself. interval is the time between two syncs.
 func MaxLag(interval time.Duration) time.Duration { return 2*interval + time.Minute }
 
-// LeaseReport is a node's answer to Standbys.ReadLeases. Nodes send it as JSON, and those before release 0.5.0 send none.
+// LeaseReport is a node's answer to Standbys.ReadLeases. Nodes send it as JSON.
 type LeaseReport struct {
 	// Vouched says for how long the node has renewed a lease in place of the managers since the last sync, by its ID.
 	Vouched map[string]time.Duration `json:",omitempty"`

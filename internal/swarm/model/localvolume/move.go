@@ -17,16 +17,12 @@ type Move struct {
 	Cause FailoverCause `json:"cause,omitempty"`
 	// Replace allows the move to replace any data on the target.
 	Replace bool `json:"replace,omitempty"`
-	// Standby is the ID of the standby on the target that gets installed, or empty, or NoStandby.
+	// Standby is the ID of the standby on the target that gets installed, or empty. It has no meaning if the data is staged.
 	Standby string `json:"standby,omitempty"`
 	// Copied and Size are the progress of all volumes of the move, in bytes. Size is an estimate.
 	Copied int64 `json:"copied,omitempty"`
 	Size   int64 `json:"size,omitempty"`
 }
-
-// NoStandby is the Standby of a Move with staged data. Leaders before release 0.5.0 ignore the Kind. They look for this
-// standby, find none, and undo the move, instead of copying the home's data.
-const NoStandby = "none"
 
 // MoveKind says where the data of a Move comes from.
 type MoveKind string

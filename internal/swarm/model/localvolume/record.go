@@ -11,11 +11,11 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 )
 
-// Kind is the kind of the resources that hold records, as JSON. Older releases and Docker's managers keep
+// Kind is the kind of the resources that hold records, as JSON. Docker's managers keep
 // resources without reading them. All JSON names and values in this file are stored, and must not change.
 const Kind = "skep.volume"
 
-// DirectoryKind is Kind for directories. Release 0.2.0 would take their records for those of vanished volumes.
+// DirectoryKind is Kind for directories.
 const DirectoryKind = "skep.directory"
 
 // IsRecord reports whether a resource, which may be nil, holds a record.
@@ -124,7 +124,7 @@ type Copy struct {
 	Removing bool `json:"removing,omitempty"`
 	// Declined is set once Node has failed to make a standby from this Moved copy.
 	Declined bool `json:"declined,omitempty"`
-	// Rival is how release 0.2.0 marks a copy that may be newer than the current one. Decode makes that Ambiguous.
+	// Rival is only read: see migrateRivals.
 	Rival bool `json:"rival,omitempty"`
 }
 
@@ -338,10 +338,7 @@ func Decode(r *swarmv1.Resource) *Record {
 		name := strings.TrimPrefix(r.GetAnnotations().GetName(), Kind+"/")
 		return &Record{Name: strings.ReplaceAll(name, "^", ""), State: Ambiguous}
 	}
-	if record.findCopy(func(c Copy) bool { return c.Rival }) != nil {
-		record.Move = nil
-		record.MarkAmbiguous(time.Time{})
-	}
+	record.migrateRivals()
 	return record
 }
 

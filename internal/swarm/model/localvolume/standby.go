@@ -34,9 +34,9 @@ type Standby struct {
 	// Interval is the time between two rounds that was asked for at the last one.
 	Interval time.Duration `json:"interval,omitempty"`
 	// Lag is an upper limit of the time for which leaders have renewed the home's lease since Time. Each leader adds to it
-	// by its own clock. It is zero if it is not counted: without an automatic failover, and with older managers.
+	// by its own clock. It is zero if it is not counted, as without an automatic failover.
 	Lag time.Duration `json:"lag,omitempty"`
-	// Release is the state of the stack's services at Time. It is nil if an older leader has made the round.
+	// Release is the state of the stack's services at Time. A stored standby may lack it.
 	Release *Release `json:"release,omitempty"`
 	// Inherited is the value of Time when Node took the place of a former node with its hostname. Until a round changes
 	// Time, nothing shows that Node has the files.

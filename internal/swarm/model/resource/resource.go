@@ -1,5 +1,5 @@
 // Package resource reads and writes skep's records through the leader. A record is JSON in one of SwarmKit's
-// resources, which older releases and Docker's managers keep without reading them. Errors are those of gRPC.
+// resources, which Docker's managers keep without reading them. Errors are those of gRPC.
 package resource
 
 import (
@@ -65,7 +65,6 @@ func Replace(
 // a JSON object in a secret, because no release returns that from any API: a manager reads it from its own store.
 //
 // The Control and Watch services treat them as absent, so that no cleanup removes one. Only ReplacePrivate writes them.
-// A name must have no underscore, or an older leader would let a deployer's stack own it.
 const PrivatePrefix = "skep.private."
 
 // IsPrivate reports whether a secret is a private record. It ignores case, as the store's index of names does.

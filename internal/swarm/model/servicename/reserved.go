@@ -8,7 +8,7 @@ import (
 )
 
 // ReservedLabel is the label in which skep deploy lists, with commas, names of a service's stack that may not exist
-// yet. It does not begin with "skep.", because earlier managers refuse unknown labels of that kind from deployers.
+// yet.
 const ReservedLabel = "skep-deploy.names"
 
 const (

@@ -9,8 +9,6 @@ import (
 
 // PathList is a label in which skep deploy says what some bind mounts of a service are. Its value is a JSON list of
 // their clean sources. It never names a node: only the records say where a path is.
-//
-// These labels are outside the prefix "skep.", so that managers of earlier releases accept them.
 type PathList string
 
 const (
@@ -38,9 +36,6 @@ func (l PathList) Add(labels map[string]string, path string) {
 	text, _ := json.Marshal(slices.Compact(paths)) // it has only strings
 	labels[string(l)] = string(text)
 }
-
-// PinnedLabel marks a service that skep deploy 0.3.0 has tied to the node of its paths, with a constraint.
-const PinnedLabel = "skep-deploy.pinned"
 
 // The values of Data.
 const (

@@ -170,8 +170,7 @@ func ExpectsPlainEngine(node map[string]string) bool {
 	return node[PlainEngine] == "true" || node[Engine] != ""
 }
 
-// Version is the label that a node with skep adds to those of its engine. Its value is the version of skep. It
-// lacks the prefix, because managers of earlier releases warn of labels with it that they do not know.
+// Version is the label that a node with skep adds to those of its engine. Its value is the version of skep.
 const Version = "skep"
 
 // The values of Takeover.

@@ -101,7 +101,7 @@ type Event struct {
 	Error string `json:",omitempty"`
 	// Snapshots are those that were listed, created, or chosen for a restore, the oldest first.
 	Snapshots []Summary `json:",omitempty"`
-	// Swarm is the ID of the swarm that has answered a ListRequest. Release 0.4.0 leaves it empty.
+	// Swarm is the ID of the swarm that has answered a ListRequest.
 	Swarm string `json:",omitempty"`
 	// Plan has the steps of a restore, as lines for people.
 	Plan []string `json:",omitempty"`
@@ -119,10 +119,10 @@ type Summary struct {
 	// Size is the size of its data in bytes, without images.
 	Size int64
 	// Swarm is the ID of the swarm that has saved it. Managers has the hostnames of its managers, which help people to
-	// recognize that swarm. Snapshots of release 0.4.0 lack them.
+	// recognize that swarm. Stored snapshots may lack them.
 	Swarm    string
 	Managers []string `json:",omitempty"`
-	// Incomplete is set if the snapshot has a Gap. Release 0.4.0 did not record that.
+	// Incomplete is set if the snapshot has a Gap. Stored snapshots may lack it.
 	Incomplete bool `json:",omitempty"`
 }
 
@@ -156,7 +156,7 @@ type Status struct {
 	// Tried is the end of the last attempt, and Error says why that has failed.
 	Tried time.Time `json:",omitzero"`
 	Error string    `json:",omitempty"`
-	// FailingSince is the end of the first of the attempts that have failed in a row. Release 0.4.0 did not record it.
+	// FailingSince is the end of the first of the attempts that have failed in a row. A stored status may lack it.
 	FailingSince time.Time `json:",omitzero"`
 	// Working is the last sign of life of an attempt without a result; see HeartbeatInterval.
 	Working time.Time `json:",omitzero"`

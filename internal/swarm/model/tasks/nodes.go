@@ -27,11 +27,16 @@ func NodeKeepsTasks(n *swarmv1.Node) bool {
 }
 
 // Availability returns the availability in a node's spec, or DRAIN from the shutdown of its machine until its return.
+// An active node whose skep is too old counts as paused.
 func Availability(n *swarmv1.Node) swarmv1.NodeSpec_Availability {
 	if extension.ShutdownOf(n) != extension.NoShutdown {
 		return swarmv1.NodeSpec_DRAIN
 	}
-	return n.GetSpec().GetAvailability()
+	availability := n.GetSpec().GetAvailability()
+	if availability == swarmv1.NodeSpec_ACTIVE && extension.IsTooOld(n) {
+		return swarmv1.NodeSpec_PAUSE
+	}
+	return availability
 }
 
 // NodeKeepsData reports whether a node is drained only for a short time, so that replicas wait for their data there.

@@ -19,7 +19,7 @@ type Volume struct {
 	State localvolume.State
 	// Owner is the service that writes to the data, or did so last.
 	Owner string `json:",omitempty"`
-	// Stack is the stack of Owner. It is empty if that service was removed before release 0.3.0.
+	// Stack is the stack of Owner. It is empty if that is not known.
 	Stack string `json:",omitempty"`
 	// Target is set for an anonymous volume: it is the path at which the tasks of Services mount it.
 	Target string `json:",omitempty"`
@@ -40,7 +40,7 @@ type Volume struct {
 	Apart []Apart `json:",omitempty"`
 	// Standby is set if the volume has one, or should.
 	Standby *Standby `json:",omitempty"`
-	// Forecast says what becomes of the stack of Owner without each machine. Managers before release 0.5.0 send none.
+	// Forecast says what becomes of the stack of Owner without each machine.
 	Forecast *forecast.Stack `json:",omitempty"`
 	// Ways are the ways out if the volume has a Problem. They are for all that its stack has lost with it.
 	Ways Ways `json:",omitempty"`
@@ -68,8 +68,6 @@ type Copy struct {
 	// Origin and Since say why and since when one of Volume.Copies is not current.
 	Origin localvolume.CopyOrigin `json:",omitempty"`
 	Since  time.Time              `json:",omitzero"`
-	// Rival is set only by release 0.2.0, if the copy may have newer data than the current one.
-	Rival bool `json:",omitempty"`
 	// Size is the disk space in bytes. It is nil if it was not asked for, or the node did not answer in time.
 	Size *int64 `json:",omitempty"`
 	// Services have tasks on the node that mount the volume.

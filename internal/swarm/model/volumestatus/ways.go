@@ -47,8 +47,7 @@ func (ways Ways) String() string {
 	return strings.Join(texts, "; or ")
 }
 
-// Sentence returns the ways as a sentence. It has no period, which would be copied with the last command. Managers of
-// earlier releases list no ways, and name them only in the errors of tasks.
+// Sentence returns the ways as a sentence. It has no period, which would be copied with the last command.
 func (ways Ways) Sentence() string {
 	return "You can " + cmp.Or(ways.String(), "see the ways out with docker service ps --no-trunc SERVICE")
 }

@@ -199,8 +199,7 @@ const HostInterface = "skep0"
 // SetIngress connects this machine to the ingress network, by which nodes forward connections
 // to each other, with its address there. It restores links and routes that are missing.
 //
-// The network's MTU limits only the routes: smaller links would drop the packets of nodes with earlier releases, which
-// ignore it.
+// The network's MTU limits only the routes, so the links of containers that run keep their size.
 func (d *Driver) SetIngress(n Network, own netip.Prefix) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -25,9 +25,6 @@ const (
 // of the mark, so the rule also asks for a changed destination.
 func rule() []string { return slices.Concat(isTranslated(), oldRule()) }
 
-// oldRule returns the rule that earlier versions of skep appended.
-func oldRule() []string { return markedRule(comment, "ACCEPT") }
-
 // guardRule returns the rule that sends the same connections through DOCKER-USER. It is needed only where rule
 // must come before the engine's own jump to that chain, and would accept what users forbid.
 func guardRule() []string { return slices.Concat(isTranslated(), markedRule(guardComment, userChain)) }

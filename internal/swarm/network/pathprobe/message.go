@@ -9,7 +9,7 @@ import (
 
 // message is a probe or its answer. On the wire it has a version, flags, the burst, the sequence number, the
 // length of the sender's ID, that ID, and a MAC of all these. Padding may follow. The ID of a lease follows that of the
-// sender after a slash, so that earlier releases drop the message as one from an unknown node.
+// sender after a slash.
 type message struct {
 	answer, large, encrypted bool
 	burst                    uint64

@@ -106,8 +106,7 @@ func (d *diagnosis) coverDisks(m Member) {
 func (d *diagnosis) coverPaths(m Member) {
 	c := &d.report.Coverage
 	survey := m.Facts.Survey
-	// Earlier releases list only faulty paths.
-	isComplete := survey.Error == "" && !m.Facts.Started.IsZero() && m.isSettled() && len(survey.Paths) < maxItems
+	isComplete := survey.Error == "" && m.isSettled() && len(survey.Paths) < maxItems
 	c.Record(finding.Scope{Kind: finding.InPathList, Node: m.Hostname}, isComplete && survey.Skipped == 0)
 	for _, p := range survey.Paths {
 		peer := d.byID[p.PeerID]

@@ -212,9 +212,8 @@ func (d *diagnosis) noteUnprobedPaths() {
 	}
 	if skipped {
 		d.unchecked(finding.Path, "",
-			"The tunnels to some nodes were not probed: they are down or lack skep's networks, "+
-				"or they or a manager run an earlier skep.",
-			"Start the nodes that are down, and run this release of skep on all.")
+			"The tunnels to some nodes were not probed: they are down or lack skep's networks.",
+			"Start the nodes that are down.")
 	}
 	if sampled {
 		d.unchecked(finding.Path, "",
@@ -228,8 +227,6 @@ func (d *diagnosis) checkVersions() {
 	for _, m := range d.Nodes {
 		if m.Facts != nil {
 			nodes[m.Facts.Version] = append(nodes[m.Facts.Version], m.Hostname)
-		} else if m.Outcome == Outdated {
-			nodes["an earlier one"] = append(nodes["an earlier one"], m.Hostname)
 		}
 	}
 	if len(nodes) < 2 {
@@ -244,7 +241,7 @@ func (d *diagnosis) checkVersions() {
 		parts = append(parts, version+" on "+strings.Join(names, ", "))
 	}
 	d.note(finding.Version, "", "The nodes run different versions of skep: "+strings.Join(parts, "; ")+".",
-		"Finish the upgrade: some features need the same release on all nodes.")
+		"Finish the upgrade: some features need the same version on all nodes.")
 }
 
 // checkFlags compares each shared flag among the managers that report it.

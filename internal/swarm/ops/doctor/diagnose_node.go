@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/network/pathprobe"
@@ -101,8 +102,12 @@ func (d *diagnosis) checkPresence(m Member) {
 		d.unchecked(finding.Node, name, fmt.Sprintf("Node %s was not examined: it has --engine-api none.", name),
 			"Run skep doctor there.")
 	case m.Outcome == Outdated:
-		d.unchecked(finding.Version, name, fmt.Sprintf("Node %s was not examined: its skep is too old.", name),
-			"Upgrade skep there.")
+		d.add(finding.Finding{
+			Check: finding.Version, Node: name, Scope: finding.Scope{Kind: finding.InStore, Node: name},
+			Cause: fmt.Sprintf("Node %s has a skep older than %s. It keeps its tasks, but gets no new ones. "+
+				"Tasks that have had automatic failover are cut off from their clients.", name, compat.Previous),
+			Remedy: "Please " + compat.Remedy + ".",
+		})
 	}
 }
 

@@ -241,10 +241,6 @@ func TestExamine_checksVersionsAndBackups(t *testing.T) {
 			s.n(2).version = "1.1"
 			s.n(2).start()
 		}, notes: []string{"version: 1.0 on 4 nodes; 1.1 on n2"}},
-		{name: "a skep without the route", cause: func(s *swarm) {
-			s.n(4).rawAnswer, s.n(5).rawAnswer = "HTTP/1.1 404 Not Found\r\n\r\n", "HTTP/1.1 403 Forbidden\r\n\r\n"
-		}, notes: []string{"version: an earlier one on n4, n5"},
-			unchecked: []string{"version n4: old", "version n5: old"}},
 		{name: "a recent backup", cause: backup(6 * day)},
 		{name: "an old backup", cause: backup(8 * day), faults: []string{"backup: 8 days old"}},
 		{name: "no backup", cause: func(s *swarm) { s.lastBackup = time.Time{} }, notes: []string{"backup: No backup"}},

@@ -82,7 +82,7 @@ const (
 	Garbled          // an invalid answer
 	Stock            // an engine without skep
 	Closed           // --engine-api none
-	Outdated         // a skep without this command
+	Outdated         // its skep is too old; see package compat
 	Late             // no answer within the short time of a glance
 )
 
@@ -94,18 +94,18 @@ type NodeFacts struct {
 	// Began and Ended are the times of the examination, by the node's clock.
 	Began, Ended                   time.Time
 	CertificateFrom, CertificateTo time.Time  `json:",omitzero"`
-	Started                        time.Time  `json:",omitzero"`  // of the daemon; zero from earlier releases
+	Started                        time.Time  `json:",omitzero"`  // of the daemon
 	Raft                           *RaftFacts `json:",omitempty"` // nil if no manager runs
 	Engine                         EngineFacts
 	Disks                          []Disk // that of the state directory first
 	Survey                         pathprobe.Survey
 	// Findings are those that the node's components have posted.
 	Findings []finding.Finding
-	// SharedFlags has the flags that must be the same on all managers, by name. Earlier releases send none.
+	// SharedFlags has the flags that must be the same on all managers, by name.
 	SharedFlags map[string]string `json:",omitempty"`
-	// Notes are about errors that the node has logged recently. Earlier releases send none.
+	// Notes are about errors that the node has logged recently.
 	Notes []finding.Finding `json:",omitempty"`
-	// LacksRestic is set if the machine has no restic. Earlier releases never set it.
+	// LacksRestic is set if the machine has no restic.
 	LacksRestic bool `json:",omitempty"`
 }
 

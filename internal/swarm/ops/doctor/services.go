@@ -65,7 +65,7 @@ func (w *SwarmFacts) checkServices(v *store.View, now time.Time, lostHomes map[s
 		})
 		if s.isUndoneJob() {
 			w.Coverage.Set(s.scope(), finding.Removed)
-			w.Notes = append(w.Notes, *s.finding("has failed in a release that was rolled back.",
+			w.Notes = append(w.Notes, *s.finding("has failed in a deploy that was rolled back.",
 				"Correct it before the next deploy, which runs it again.", time.Time{}))
 			continue
 		}

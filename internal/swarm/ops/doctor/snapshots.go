@@ -104,7 +104,7 @@ func (d *diagnosis) checkTests(o snapshot.Overview) {
 					skeplabel.SnapshotTest+"=false to its deploy.labels.")
 		} else if d.isLate(test) {
 			d.snapshotFault(scope, "test of "+owner, "The test of the snapshot of "+owner+" is hours late.",
-				"Check that the leader runs this release of skep, and run skep snapshot test "+stack+".")
+				"Run skep snapshot test "+stack+".")
 		}
 	}
 }
@@ -185,7 +185,7 @@ func (d *diagnosis) checkSchedule(o snapshot.Overview) {
 	}
 	if len(late) > 0 {
 		d.snapshotFault(schedule, "schedule", "Snapshots are hours late for "+someOf(late)+".",
-			"Check that the leader runs this release of skep, and whether restic hangs there.")
+			"Check whether restic hangs on the leader.")
 	}
 }
 

@@ -51,7 +51,7 @@ func (s *swarm) endTask(id string) {
 
 // withFailover adds the stack shop, with the service and the volume v0 on n4, and a standby on n3 that may take over.
 func withFailover(s *swarm) {
-	can := extension.Capabilities{Skep: true, EngineAPI: "full", MovesVolumes: true, StackData: true, Leases: true, LeaseReports: true, Networks: true}
+	can := extension.Capabilities{Skep: true, EngineAPI: "full", MovesVolumes: true, Networks: true}
 	for _, m := range s.machines {
 		m.changeRecord(func(n *swarmv1.Node) { n.Description.Engine.Plugins = can.Plugins() })
 	}

@@ -120,6 +120,8 @@ func (d *Doctor) factsOf(ctx context.Context, n *swarmv1.Node, isSelf, quick boo
 		return new(d.ownFacts(ctx, quick)), Answered
 	case extension.Stock(n):
 		return nil, Stock
+	case extension.IsTooOld(n):
+		return nil, Outdated
 	case extension.CapabilitiesOf(n.GetDescription()).EngineAPI == "none":
 		return nil, Closed
 	}
@@ -136,7 +138,7 @@ func (d *Doctor) ask(ctx context.Context, nodeID string, quick bool) (*NodeFacts
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	address := "http://node" + FactsPath + "?quick=" + strconv.FormatBool(quick) // earlier releases are always thorough
+	address := "http://node" + FactsPath + "?quick=" + strconv.FormatBool(quick)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
 	if err != nil || request.Write(conn) != nil {
 		return nil, Silent
@@ -147,10 +149,6 @@ func (d *Doctor) ask(ctx context.Context, nodeID string, quick bool) (*NodeFacts
 	}
 	defer resp.Body.Close()
 	defer conn.Close() // first, or closing the body would wait for its end
-	// Earlier releases pass the request to their engine, or refuse it.
-	if resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusForbidden {
-		return nil, Outdated
-	}
 	facts := &NodeFacts{}
 	if resp.StatusCode != http.StatusOK || json.NewDecoder(resp.Body).Decode(facts) != nil || facts.ID != nodeID {
 		if ctx.Err() != nil {

@@ -229,7 +229,7 @@ func roundFindings(owner string, s *volumestatus.Standby, now time.Time) (faults
 	const recent = 24 * time.Hour
 	if s.Frozen > longFreeze {
 		cause := ""
-		remedy := "Check the load of its disk, and that its node runs this release of skep."
+		remedy := "Check the load of its disk."
 		if s.NoSnapshot != "" {
 			cause = ", because " + s.NoSnapshot
 			remedy = "Change its file system; " + volumestatus.FreezeRemedy + "."

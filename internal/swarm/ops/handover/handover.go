@@ -96,8 +96,6 @@ func (c Client) sendOnce(ctx context.Context, request *skepv1.HandOverRequest) e
 	switch answer := status.Convert(err); answer.Code() {
 	case codes.OK:
 		return nil
-	case codes.Unimplemented:
-		return errdefs.ErrConflict.WithMessage("the swarm's leader is too old for this; upgrade skep on all managers")
 	case codes.InvalidArgument:
 		return errdefs.ErrInvalidArgument.WithMessage(answer.Message())
 	case codes.Aborted, codes.NotFound, codes.ResourceExhausted:

@@ -70,9 +70,6 @@ func (j *job) restore(ctx context.Context, request snapshot.RestoreRequest) erro
 		}
 	}
 	dockerapi.Identify(ctx, "", strings.TrimPrefix(commandOf(request, manifests), skeplabel.HeldByRestore))
-	if err := checkReleases(view); err != nil {
-		return errdefs.ErrConflict.WithMessage(err.Error())
-	}
 	var lines []string
 	for _, plan := range contents.Restore(view, manifests, request.As, node, j.Scheduler) {
 		r := &restoration{job: j, Plan: plan, id: randomid.New(), command: commandOf(request, plan.Manifests)}

@@ -14,7 +14,6 @@ import (
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/agent/volumecopy"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/resource"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -46,7 +45,7 @@ func (j *job) setup(ctx context.Context, r snapshot.SetupRequest) error {
 		return dockerapi.Invalid("%v", err)
 	}
 	if !r.Off {
-		if err := checkSettings(view, s); err != nil {
+		if err := checkSettings(s); err != nil {
 			return dockerapi.Invalid("%v", err)
 		}
 	}
@@ -87,24 +86,11 @@ func applyTestAndLimit(s *snapshot.Settings, r snapshot.SetupRequest) error {
 }
 
 // checkSettings returns an error if the swarm cannot save snapshots with this retention and repository.
-func checkSettings(v *store.View, s *snapshot.Settings) error {
+func checkSettings(s *snapshot.Settings) error {
 	if _, err := snapshot.KeepFlags(s.Keep); err != nil {
 		return err
 	}
-	if err := s.Repository.Validate(); err != nil {
-		return err
-	}
-	return checkReleases(v)
-}
-
-// checkReleases returns an error if a manager would, as the leader, save nothing, or start a service during its restore.
-func checkReleases(v *store.View) error {
-	for n := range v.Nodes.ByRole(swarmv1.NodeRole_MANAGER) {
-		if !extension.CapabilitiesOf(n.GetDescription()).Held {
-			return fmt.Errorf("snapshots need skep 0.4.0 or later on the manager %s", localvolume.NodeOf(n))
-		}
-	}
-	return nil
+	return s.Repository.Validate()
 }
 
 // prepareRepository creates the repository if there is none, and has each manager open it. It completes s.

@@ -188,9 +188,6 @@ func (j *job) checkRoom(ctx context.Context, v *store.View, p *contents.Plan) er
 		err := j.Engines.OnNode(ctx, l.Node.ID, func(ctx context.Context, n volumecopy.Node) error {
 			return n.RemoveTest(ctx, p.Stacks[0], nil, nil)
 		})
-		if errors.Is(err, volumecopy.ErrUnsupported) {
-			return fmt.Errorf("%s needs skep 0.5.0 or later", l.Node)
-		}
 		if err != nil {
 			return fmt.Errorf("node %s: %w", l.Node, err)
 		}

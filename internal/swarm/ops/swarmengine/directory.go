@@ -97,7 +97,7 @@ func newEngineEntry(m *node.Machine, before *engineEntry) *engineEntry {
 	readOnly := m.Skep && m.EngineAPI != node.FullEngineAccess
 	now := &engineEntry{held: m.Reserved, NodeAttributes: state.NodeAttributes{
 		ID: m.ID, Name: m.Name, IP: m.Addr, Labels: m.Labels, ReadOnly: readOnly, Unschedulable: readOnly || !m.Active,
-		Down: m.Down, Multiplexes: m.Skep && m.Multiplexes,
+		Down: m.Down, Multiplexes: m.Multiplexes,
 	}}
 	for _, r := range m.Generic {
 		if gpu := r.GetNamedResourceSpec(); runoptions.IsGPU(gpu.GetKind()) {

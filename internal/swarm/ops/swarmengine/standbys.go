@@ -2,7 +2,6 @@ package swarmengine
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -93,8 +92,7 @@ func (v *volumes) ImageHolders(s *swarmv1.Service) (nodes []string) {
 	return nodes
 }
 
-// ProvideImage implements localvolume.Engines. The node learns nothing of the service but its name and its image. A node
-// before release 0.3.0 gets the image with the task.
+// ProvideImage implements localvolume.Engines. The node learns nothing of the service but its name and its image.
 func (v *volumes) ProvideImage(ctx context.Context, node string, s *swarmv1.Service) error {
 	spec := s.GetSpec().GetTask().GetContainer()
 	sample := &swarmv1.Task{
@@ -105,7 +103,7 @@ func (v *volumes) ProvideImage(ctx context.Context, node string, s *swarmv1.Serv
 	}
 	return v.whileAnswering(ctx, "", node, func(ctx context.Context) error {
 		pullErr := v.serverOf(node).PullImage(ctx, sample)
-		if pullErr == nil || errors.Is(pullErr, volumecopy.ErrUnsupported) {
+		if pullErr == nil {
 			return nil
 		}
 		image, ids := extension.ImageToCopy(spec)

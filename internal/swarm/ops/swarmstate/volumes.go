@@ -97,7 +97,7 @@ func (s *State) VolumeRemoved(ctx context.Context, name string, nodeIDs []string
 	}
 	request := &skepv1.VolumeRemovedRequest{Volume: name, NodeIds: nodeIDs, Everywhere: everywhere}
 	resp, err := leader.Removed(ctx, request)
-	// An older leader ignores records. The next newer one finds that the volume is gone.
+	// A leader of Docker's, during a takeover, has no records. The next leader with skep finds that the volume is gone.
 	if err != nil && status.Code(err) != codes.Unimplemented {
 		return false, leaderError(err)
 	}

@@ -22,7 +22,7 @@ const (
 	forwardedCN   = "forwarded_cert_cn"
 	forwardedOrg  = "forwarded_cert_org"
 	forwardedOU   = "forwarded_cert_ou"
-	forwardedSum  = "forwarded_cert_fingerprint" // missing from Docker's managers and older releases
+	forwardedSum  = "forwarded_cert_fingerprint" // missing from Docker's managers
 	remoteAddrKey = "remote_addr"
 	redirectKey   = "redirect" // set in every forwarded call
 )

@@ -13,7 +13,7 @@ type Caller struct {
 	ClusterID string
 	Role      swarmv1.NodeRole
 	// Certificate identifies the certificate that the caller presented. It is empty for local
-	// callers, and if Docker's manager or one of an older release has forwarded the call.
+	// callers, and if Docker's manager has forwarded the call.
 	Certificate ca.Fingerprint
 	// Addr is the caller's host:port, preserved when the call is forwarded. It is empty for callers
 	// on this machine.

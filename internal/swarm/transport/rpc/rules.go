@@ -87,9 +87,7 @@ var rules = map[string]rule{
 	skepv1.OneOffs_Start_FullMethodName:  {allowed: managers, leader: true, idempotent: true},
 	skepv1.OneOffs_Renew_FullMethodName:  {allowed: managers, leader: true, idempotent: true},
 
-	// Any manager answers Check, so that it also works with a leader of an older release.
 	skepv1.NodeVolumes_Check_FullMethodName:   {allowed: nodes},
-	skepv1.NodeVolumes_Leases_FullMethodName:  {allowed: nodes},
 	skepv1.NodeVolumes_Removed_FullMethodName: {allowed: nodes, leader: true},
 
 	skepv1.NodeVolumes_RenewLeases_FullMethodName: {allowed: nodes, leader: true, idempotent: true},

@@ -116,7 +116,7 @@ func (e *Executor) preferAwaited(ctx context.Context, t *swarmv1.Task, byName ta
 	pulled := byName.notice == "" && !e.preferLocal
 	found, err := e.resolve(ctx, t, pulled)
 	switch {
-	case err != nil && status.Code(err) != codes.Unimplemented: // a leader of an older release resolves nothing
+	case err != nil && status.Code(err) != codes.Unimplemented: // a leader of Docker's resolves nothing
 		return taskImage{}, errdefs.ErrUnavailable.WithMessage(
 			fmt.Sprintf("ask the managers about %s: %v", spec.GetImage(), err))
 	case found.GetDigest() == "" && len(found.GetIds()) == 0:

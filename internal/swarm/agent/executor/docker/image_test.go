@@ -242,7 +242,7 @@ func TestPrepare_asksTheManagersForAnAwaitedImage(t *testing.T) {
 	}{
 		{"another task has got the earlier release", &skepv1.ResolveResponse{Digest: digestOf("1")}, nil, "1"},
 		{"the managers cannot reach the registry", &skepv1.ResolveResponse{}, nil, "2"},
-		{"the leader has an older release", nil, status.Error(codes.Unimplemented, "unknown method"), "2"},
+		{"the leader is a Docker Engine", nil, status.Error(codes.Unimplemented, "unknown method"), "2"},
 		{"there is no leader", nil, status.Error(codes.Unavailable, "no leader"), ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {

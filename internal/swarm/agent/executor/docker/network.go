@@ -119,7 +119,7 @@ func endpoints(t *swarmv1.Task) ([]containerspec.Endpoint, error) {
 		for _, fixed := range extension.FixedAddresses(settings.DriverOpts) {
 			if a, _ := netip.ParseAddr(fixed); a != assigned.IPv4Address && a != assigned.IPv6Address {
 				return nil, errdefs.ErrInvalidArgument.WithMessage(
-					"the fixed address " + fixed + " needs an overlay network, and skep 0.3.0 on all managers")
+					"the fixed address " + fixed + " needs an overlay network")
 			}
 		}
 		all = append(all, containerspec.Endpoint{Network: name, Settings: settings})

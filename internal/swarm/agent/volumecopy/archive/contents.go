@@ -18,9 +18,8 @@ import (
 // XXH64 of all bytes up to the end of the previous entry, without its padding.
 //
 // If it has data of a stack, the second entry is "./" too, with anonymousComment and Contents.Anonymous in JSON.
-// Older releases ignore that comment.
 //
-// A file with large holes has only its data; see package sparsetar. Older releases read its holes as zeros.
+// A file with large holes has only its data; see package sparsetar.
 const (
 	commentRecord    = "comment"
 	exportComment    = "skep export 1 "
@@ -38,8 +37,8 @@ const maxContents = 4 << 20
 // Contents is what an export says about itself. It is not trusted.
 type Contents struct {
 	Names []string
-	// Anonymous has the names of the anonymous volumes, by volumestatus.StackVolume.Mount. From release 0.5.0 on, it also has
-	// all data of a stack by its Keys.
+	// Anonymous has the names of the anonymous volumes, by volumestatus.StackVolume.Mount. It also has all data of a
+	// stack by its Keys, which stored archives may lack.
 	Anonymous map[string]string
 }
 

@@ -5,7 +5,7 @@
 // name in the directory that was opened last, and no link is followed. So no entry can reach a file outside the
 // destination.
 //
-// A [Sender] sends a tree in several passes. The first has no 'O', 'U' and 'R' entries, so release 0.2.0 reads it.
+// A [Sender] sends a tree in several passes. The first has no 'O', 'U' and 'R' entries.
 //
 // Nodes of different releases exchange this format, so a change needs a new magic line:
 //

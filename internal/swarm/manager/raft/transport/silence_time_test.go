@@ -22,7 +22,6 @@ import (
 // ackingPeer counts its acknowledgments. A frozen one sends none.
 type ackingPeer struct {
 	manager
-	older     bool          // it does not know MessageBatch.NoAck
 	handshake time.Duration // of each connection
 	frozen    atomic.Bool
 	acks      atomic.Int32
@@ -35,14 +34,6 @@ type ackStream struct {
 
 func (p *ackingPeer) Messages(s grpc.BidiStreamingServer[skepv1.MessageBatch, skepv1.MessageAck]) error {
 	return transport.Messages(ackStream{s, p}, p)
-}
-
-func (s ackStream) Recv() (*skepv1.MessageBatch, error) {
-	batch, err := s.BidiStreamingServer.Recv()
-	if err == nil && s.peer.older {
-		batch.NoAck = false
-	}
-	return batch, err
 }
 
 func (s ackStream) Send(ack *skepv1.MessageAck) error {
@@ -77,34 +68,27 @@ func connectTo(t *testing.T, peer *ackingPeer, h transport.Handler) *transport.T
 }
 
 func TestSend_noticesSilenceWithFewAcknowledgments(t *testing.T) {
-	for name, c := range map[string]struct {
-		older bool
-		acks  int32
-	}{"this release": {acks: 20}, "an older release": {older: true, acks: 100}} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				peer, e := &ackingPeer{older: c.older}, newEvents()
-				tr := connectTo(t, peer, e)
-				sendUntilLost := func() time.Duration {
-					began := time.Now()
-					for len(e.unreachable) == 0 && time.Since(began) < 10*time.Second {
-						tr.Send([]*raftpb.Message{message(2, 1)})
-						time.Sleep(100 * time.Millisecond)
-						synctest.Wait()
-					}
-					return time.Since(began)
-				}
-				sendUntilLost()
-				if acks := peer.acks.Load(); len(peer.got) != 100 || acks != c.acks {
-					t.Errorf("got %d messages and %d acknowledgments, want 100 and %d", len(peer.got), acks, c.acks)
-				}
-				peer.frozen.Store(true)
-				if took := sendUntilLost(); took < 4*time.Second || took > 4500*time.Millisecond {
-					t.Errorf("the frozen peer was reported after %v, want 4s to 4.5s", took)
-				}
-			})
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		peer, e := &ackingPeer{}, newEvents()
+		tr := connectTo(t, peer, e)
+		sendUntilLost := func() time.Duration {
+			began := time.Now()
+			for len(e.unreachable) == 0 && time.Since(began) < 10*time.Second {
+				tr.Send([]*raftpb.Message{message(2, 1)})
+				time.Sleep(100 * time.Millisecond)
+				synctest.Wait()
+			}
+			return time.Since(began)
+		}
+		sendUntilLost()
+		if acks := peer.acks.Load(); len(peer.got) != 100 || acks != 20 {
+			t.Errorf("got %d messages and %d acknowledgments, want 100 and 20", len(peer.got), acks)
+		}
+		peer.frozen.Store(true)
+		if took := sendUntilLost(); took < 4*time.Second || took > 4500*time.Millisecond {
+			t.Errorf("the frozen peer was reported after %v, want 4s to 4.5s", took)
+		}
+	})
 }
 
 func TestSend_reachesAPeerThatIsBusyWithOtherHandshakes(t *testing.T) {

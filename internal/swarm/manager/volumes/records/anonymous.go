@@ -27,5 +27,5 @@ func HasName(name string) func(*swarmv1.AnonymousVolume) bool {
 
 // KeepsAnonymous reports whether a node keeps anonymous volumes beyond their tasks.
 func KeepsAnonymous(n *swarmv1.Node) bool {
-	return extension.CapabilitiesOf(n.GetDescription()).Compose
+	return extension.CapabilitiesOf(n.GetDescription()).Skep
 }

@@ -101,9 +101,3 @@ func FindNode(v *store.View, ref string) (*swarmv1.Node, error) {
 	return nil, errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(
 		"%d nodes have the hostname %s; give the ID of one, such as %s", len(named), ref, strings.Join(ids, " or ")))
 }
-
-// CopiesLive reports whether a node can take part in a copy of data that is in use, and in an import.
-func CopiesLive(n *swarmv1.Node) bool {
-	can := extension.CapabilitiesOf(n.GetDescription())
-	return can.MovesVolumes && can.Compose // that marks release 0.3.0
-}

@@ -177,7 +177,7 @@ func (s *Server) verify(ctx context.Context, n *swarmv1.Node, volume string) (lo
 	case !found.KeepsData && !found.IsFile():
 		return found, errorf(errdefs.ErrConflict,
 			"volume %s on %s keeps no data on that node: it is a network mount, a tmpfs, of another driver, "+
-				"a special file, or a single file on a node with an older skep",
+				"or a special file",
 			volume, name)
 	}
 	return found, nil

@@ -44,7 +44,7 @@ type Ledger map[string]Entry
 // Entry is what a Ledger knows of one fault or event.
 type Entry struct {
 	Node, Cause string `json:",omitempty"` // as announced
-	// Scope is what must be found well or removed to end an announced fault. skep 0.4.0 has stored none.
+	// Scope is what must be found well or removed to end an announced fault. Without it, see finding.ScopeOfKey.
 	Scope *finding.Scope `json:",omitempty"`
 	// Seen is the time of its first report, and Announced that of its last message. Since Gone, all reports have
 	// shown that it is over.

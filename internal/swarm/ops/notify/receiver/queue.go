@@ -42,7 +42,6 @@ type Attempt struct {
 
 // Update adapts the queue to its receiver, which may have passed a test or have been replaced.
 func (q *Queue) Update(r Receiver) {
-	// Older managers drop LastTest when they change the list of receivers.
 	if test := r.LastTest; !test.Time.IsZero() && !test.Time.Equal(q.Tested) {
 		// Error stays until the next attempt, because the test may have run on another manager.
 		q.Tested = test.Time

@@ -99,8 +99,8 @@ func entryOf(s restic.Snapshot) *Entry {
 	return e
 }
 
-// hasParts reports whether the repository has each part that the tags of a manifest name, as it was saved. The manifests
-// of release 0.4.0 name no trees.
+// hasParts reports whether the repository has each part that the tags of a manifest name, as it was saved. A stored manifest
+// may name no trees.
 func (c *Catalog) hasParts(tags url.Values) bool {
 	for _, file := range tags["needs"] {
 		part, exists := c.parts[file]
@@ -160,7 +160,7 @@ func (c *Catalog) Manifest(ctx context.Context, e *Entry) (*Manifest, error) {
 	}
 	m := new(Manifest)
 	if json.Unmarshal(text, m) != nil || m.Version != version || m.Stack != e.Stack { // the error could quote a secret
-		return nil, fmt.Errorf("snapshot %s is damaged, or needs a newer release of skep", e.ID)
+		return nil, fmt.Errorf("snapshot %s is damaged, or needs a newer version of skep", e.ID)
 	}
 	return m, nil
 }
@@ -249,7 +249,7 @@ func (c *Catalog) PutManifest(ctx context.Context, m *Manifest) error {
 }
 
 // MarkUnfinished keeps all prunes from removing what the upload of a stack has sent so far, until that stack has a newer
-// manifest. The mark is a part, so that release 0.4.0 removes it like any part without a manifest.
+// manifest.
 func (c *Catalog) MarkUnfinished(ctx context.Context, stack string) error {
 	file := url.QueryEscape(stack) + ".unfinished"
 	return c.put(ctx, file, []byte("An upload has begun.\n"), partTag, unfinishedTag+"="+url.QueryEscape(stack))

@@ -61,7 +61,7 @@ func (s swarm) powerOff(node string) {
 
 func empty(t *testing.T, nodes ...string) swarm {
 	s := swarm{storetest.New(t), t}
-	engine := &swarmv1.EngineDescription{Plugins: extension.Capabilities{MovesVolumes: true, StackData: true}.Plugins()}
+	engine := &swarmv1.EngineDescription{Plugins: extension.Capabilities{Skep: true, MovesVolumes: true}.Plugins()}
 	for _, name := range nodes {
 		s.change(func(tx *store.Tx) error {
 			return tx.Create(&swarmv1.Node{

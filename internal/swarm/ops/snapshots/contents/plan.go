@@ -13,7 +13,6 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/docker/registryauth"
-	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/constraint"
@@ -242,9 +241,7 @@ func (p *Plan) addService(m *catalog.Manifest, s *swarmv1.Service) {
 	if port, owner := tasks.TakenPort(s.GetId(), s.GetSpec().GetEndpoint().GetPorts(), slices.Values(others)); owner != nil {
 		p.refuse("service %s needs port %d, which %s has", nameOf(s), port.GetPublishedPort(), nameOf(owner))
 	}
-	if err := validate.ManagersMeet(p.view.Nodes.All(), validate.NewRequirements(nil, s.GetSpec())); err != nil {
-		p.refuse("service %s: %w", nameOf(s), err)
-	}
+
 }
 
 // keepPresent gives a saved service what does not go back: the protection of its data, and the login to its registry.

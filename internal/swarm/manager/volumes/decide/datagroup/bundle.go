@@ -72,8 +72,8 @@ func Bundles(
 			}
 			b.Candidates = slices.DeleteFunc(b.Candidates, func(n *swarmv1.Node) bool {
 				isExcluded := len(r.Candidates) > 0 && !slices.Contains(r.Candidates, n.GetId())
-				isTooOld := users[0].Mount.Target != "" && !records.KeepsAnonymous(n)
-				return home == "" && (isExcluded || isTooOld || (allows != nil && !allows(name, n)))
+				lacksSkep := users[0].Mount.Target != "" && !records.KeepsAnonymous(n)
+				return home == "" && (isExcluded || lacksSkep || (allows != nil && !allows(name, n)))
 			})
 		}
 		for _, u := range b.users {

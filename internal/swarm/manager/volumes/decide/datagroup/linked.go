@@ -7,9 +7,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
-	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -19,15 +17,14 @@ type Linked struct {
 	Names []string
 	// Suitable has the IDs of the nodes that meet the constraints of all services that mount one of the volumes.
 	Suitable []string
-	// Home is the ID of a node that has one of the volumes or is about to, or empty. It suits the stored services. The
-	// planned constraints do not count here, because they may name a node that the data has left since.
+	// Home is the ID of a node that has one of the volumes or is about to, or empty. It is one of Suitable.
 	Home string
 }
 
-// Link returns the set that some volumes belong to. planned tells of services that may not exist yet.
-func Link(v *store.View, planned skeplabel.Linked, names ...string) Linked {
+// Link returns the set that some volumes belong to.
+func Link(v *store.View, names ...string) Linked {
 	graph, nodes, homes := newMountGraph(v, nil), slices.Collect(v.Nodes.All()), map[string]bool{}
-	linked := Linked{Names: graph.connected(slices.Concat(names, planned.Volumes)...)}
+	linked := Linked{Names: graph.connected(names...)}
 	for _, name := range linked.Names {
 		homes[nextHome(cmp.Or(records.Get(v, name), &localvolume.Record{}))] = true
 		for _, u := range graph.users[name] {
@@ -36,11 +33,8 @@ func Link(v *store.View, planned skeplabel.Linked, names ...string) Linked {
 			})
 		}
 	}
-	later, _ := constraint.Parse(planned.Constraints) // invalid constraints match no node
 	for _, n := range nodes {
-		if later.Match(n) {
-			linked.Suitable = append(linked.Suitable, n.GetId())
-		}
+		linked.Suitable = append(linked.Suitable, n.GetId())
 		if homes[n.GetId()] && tasks.NodeKeepsTasks(n) {
 			linked.Home = n.GetId()
 		}

@@ -8,7 +8,6 @@ import (
 	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -72,13 +71,7 @@ func preferredFor(v *store.View, l localvolume.Load, beside []*localvolume.Recor
 
 // CheckStaging returns an error if a node cannot stage the data of an import or a restore now.
 func CheckStaging(n *swarmv1.Node) error {
-	if err := checkEnd(n, localvolume.NodeOf(n)); err != nil {
-		return err
-	}
-	if !extension.CapabilitiesOf(n.GetDescription()).StackData {
-		return records.Conflict("skep on %s is too old for an import or a restore; upgrade it first", localvolume.NodeOf(n))
-	}
-	return nil
+	return checkEnd(n, localvolume.NodeOf(n))
 }
 
 // WithOneReplica returns a bundle that needs room only for one replica of each of its users.

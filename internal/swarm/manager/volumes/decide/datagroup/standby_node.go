@@ -20,7 +20,7 @@ import (
 
 // getsNoLease reports whether the node of a standby rules out the automatic failover that was asked for.
 func (p *Protection) getsNoLease(s *localvolume.Standby) bool {
-	return p.FailsOver() && (IsNeededForMajority(p.view, s.Node.ID) || CheckLeaseSupport(p.view, LeaseLength(p.Followers...), s.Node.ID) != nil)
+	return p.FailsOver() && (IsNeededForMajority(p.view, s.Node.ID) || CheckLeaseSupport(p.view, s.Node.ID) != nil)
 }
 
 // Options returns the standbys that the next round may go to, or the reason why there is no round now. If there are several,
@@ -60,7 +60,7 @@ func (p *Protection) Options(v *store.View, now time.Time) (options []*localvolu
 
 // optionsBeside is Options for a standby that is up to date on a node.
 func (p *Protection) optionsBeside(n *swarmv1.Node, now time.Time) (options []*localvolume.Standby, obstacle string) {
-	if err := p.checkCopy(n); err != nil {
+	if err := p.checkReceiver(n); err != nil {
 		return nil, err.Error()
 	}
 	if former := p.betterFormerHome(n, now); former != nil {
@@ -81,7 +81,7 @@ func (p *Protection) Interim(next *localvolume.Standby) *localvolume.Standby {
 		return nil
 	}
 	newest := p.Standbys[0]
-	if newest == next || newest.Time.IsZero() || !newest.Unfit.IsZero() || p.checkCopy(p.view.Nodes.Get(newest.Node.ID)) != nil {
+	if newest == next || newest.Time.IsZero() || !newest.Unfit.IsZero() || p.checkReceiver(p.view.Nodes.Get(newest.Node.ID)) != nil {
 		return nil
 	}
 	return newest
@@ -92,7 +92,7 @@ func (p *Protection) Interim(next *localvolume.Standby) *localvolume.Standby {
 func (p *Protection) betterFormerHome(present *swarmv1.Node, now time.Time) *localvolume.Standby {
 	for _, left := range p.Records[0].Copies {
 		n := p.view.Nodes.Get(left.Node.ID)
-		if left.Origin != localvolume.Moved || left.Declined || n == present || p.checkCopy(n) != nil {
+		if left.Origin != localvolume.Moved || left.Declined || n == present || p.checkReceiver(n) != nil {
 			continue
 		}
 		s := p.standbyOn(n, now)
@@ -223,25 +223,10 @@ func (p *Protection) standbyOn(n *swarmv1.Node, now time.Time) *localvolume.Stan
 
 // checkStandby returns an error if a node cannot get the standby of the group. The earlier claims get their room first.
 func (g *Group) checkStandby(n *swarmv1.Node, earlier ...*Claim) error {
-	if err := g.checkCopy(n); err != nil {
-		return err
-	}
-	return g.checkRoom(n, nil, earlier...)
-}
-
-// checkCopy is checkStandby without the room for the replicas.
-func (g *Group) checkCopy(n *swarmv1.Node) error {
 	if err := g.checkReceiver(n); err != nil {
 		return err
 	}
-	if !records.CopiesLive(n) {
-		return records.Conflict("node %s needs skep 0.3.0 or later", localvolume.NodeOf(n))
-	}
-	if slices.ContainsFunc(g.Records, func(r *localvolume.Record) bool { return r.Token == localvolume.FileToken }) {
-		// Older nodes keep directories, but no single files.
-		return g.checkDirectories(n)
-	}
-	return nil
+	return g.checkRoom(n, nil, earlier...)
 }
 
 // LeftCopy is a copy of a volume that a move has left.
@@ -261,7 +246,7 @@ func (p *Protection) LeftCopies() (all []LeftCopy) {
 			n := p.view.Nodes.Get(c.Node.ID)
 			isSettled := c.Origin == localvolume.Moved && c.LastChange != 0 && !c.Requested && c.Token == ""
 			isVolume := c.Place == r.Name && !localvolume.IsDirectory(r.Name)
-			canRemove := p.checkCopy(n) == nil && extension.CapabilitiesOf(n.GetDescription()).LeaseReports
+			canRemove := p.checkReceiver(n) == nil
 			if isSettled && isVolume && canRemove && len(records.Occupants(p.view, c.Node.ID, r.Name)) == 0 {
 				all = append(all, LeftCopy{r.Name, c})
 			}

@@ -43,7 +43,7 @@ func (p *Protection) addStatus(all map[string]*volumestatus.Standby, now time.Ti
 		oldest = s
 	}
 	if len(p.renewable) > 0 {
-		if n := v.Nodes.Get(p.renewable[0].Node.ID); p.checkCopy(n) == nil {
+		if n := v.Nodes.Get(p.renewable[0].Node.ID); p.checkReceiver(n) == nil {
 			if err := p.CheckHost(n); err != nil {
 				p.warning = err.Error()
 			}

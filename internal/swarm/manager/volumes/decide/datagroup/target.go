@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -32,24 +33,11 @@ func (g *Group) checkSource() error {
 	if isShuttingDown(home) && g.lease() != nil {
 		return nil // the machine waits for this move
 	}
-	if err := checkEnd(home, g.Home()); err != nil {
-		return err
-	}
-	return g.checkDirectories(home)
+	return checkEnd(home, g.Home())
 }
 
 func isShuttingDown(n *swarmv1.Node) bool {
 	return !tasks.NodeDown(n) && extension.ShutdownOf(n) != extension.NoShutdown
-}
-
-// checkDirectories returns an error if the group has a directory, and n is too old to move one.
-func (g *Group) checkDirectories(n *swarmv1.Node) error {
-	for _, r := range g.Records {
-		if localvolume.IsDirectory(r.Name) && !extension.CapabilitiesOf(n.GetDescription()).StackData {
-			return records.Conflict("skep on %s is too old to move the directory %s; upgrade it first", localvolume.NodeOf(n), r.Name)
-		}
-	}
-	return nil
 }
 
 // CheckTarget returns an error if a user cannot move the group to a node, or its followers could not run there.
@@ -65,9 +53,6 @@ func (g *Group) CheckMove(n *swarmv1.Node, reserved *nodeset.Allocation) error {
 		return err
 	}
 	if err := g.checkMounts(n); err != nil {
-		return err
-	}
-	if err := g.checkDirectories(n); err != nil {
 		return err
 	}
 	for r := range records.All(g.view) {
@@ -94,9 +79,6 @@ func (g *Group) checkReceiver(n *swarmv1.Node) error {
 		return err
 	}
 	for _, r := range g.Records {
-		if r.Target != "" && !records.KeepsAnonymous(n) {
-			return records.Conflict("skep on %s is too old to mount the anonymous volume %s; upgrade it first", target, r.Name)
-		}
 		if c := r.CopyOn(target.ID); c != nil && c.Origin == localvolume.Separate {
 			return records.Conflict("service %s uses a volume %s of its own on %s", c.Service, r.Name, target)
 		}
@@ -237,8 +219,10 @@ func checkEnd(n *swarmv1.Node, name localvolume.Node) error {
 		return records.Conflict("node %s is down", name)
 	case isShuttingDown(n):
 		return records.Conflict("node %s is shutting down", name)
+	case extension.IsTooOld(n):
+		return records.Conflict("%v", compat.TooOld(name.String()))
 	case !extension.CapabilitiesOf(n.GetDescription()).MovesVolumes:
-		return records.Conflict("node %s cannot copy volumes: that needs skep 0.2.0 or later with --engine-api full, "+
+		return records.Conflict("node %s cannot copy volumes: that needs skep with --engine-api full, "+
 			"on the same machine as its engine, and with the right to write all files; its log says what it lacks", name)
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/lib/words"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -31,27 +31,19 @@ func LeaseLength(services ...*swarmv1.Service) (length time.Duration) {
 	return length
 }
 
-// CheckLeaseSupport returns an error if a manager, or one of some nodes, cannot take part in a lease with a length.
-func CheckLeaseSupport(v *store.View, length time.Duration, nodeIDs ...string) error {
-	if err := CheckLeaseReleases(v, length, nodeIDs...); err != nil {
+// CheckLeaseSupport returns an error if one of some nodes cannot take part in a lease.
+func CheckLeaseSupport(v *store.View, nodeIDs ...string) error {
+	if err := CheckLeaseVersions(v, nodeIDs...); err != nil {
 		return err
 	}
 	return CheckLeaseNetworks(v, nodeIDs...)
 }
 
-// CheckLeaseReleases returns an error if a manager, or one of some nodes, runs a release that ignores leases, or their length.
-func CheckLeaseReleases(v *store.View, length time.Duration, nodeIDs ...string) error {
-	for n := range v.Nodes.All() {
-		isManager := n.GetRole() == swarmv1.NodeRole_MANAGER && n.GetDescription() != nil
-		if !isManager && !slices.Contains(nodeIDs, n.GetId()) {
-			continue
-		}
-		switch can := extension.CapabilitiesOf(n.GetDescription()); {
-		case !can.Leases:
-			return records.Conflict("skep on %s is too old for an automatic failover; upgrade it first", localvolume.NodeOf(n))
-		case length > 0 && !can.LeaseReports:
-			return records.Conflict("skep on %s is too old for a failover after %s; upgrade it first, or use failover: auto",
-				localvolume.NodeOf(n), words.Duration(length))
+// CheckLeaseVersions returns an error if skep is too old on one of some nodes.
+func CheckLeaseVersions(v *store.View, nodeIDs ...string) error {
+	for _, id := range nodeIDs {
+		if n := v.Nodes.Get(id); extension.IsTooOld(n) {
+			return records.Conflict("%v", compat.TooOld(localvolume.NodeOf(n).String()))
 		}
 	}
 	return nil
@@ -96,17 +88,6 @@ func (g *Group) StandbyOn(nodeID string) string {
 		return l.Standby
 	}
 	return ""
-}
-
-// CountsLag reports whether all managers and the node of a standby run a release that counts localvolume.Standby.Lag.
-func CountsLag(v *store.View, s *localvolume.Standby) bool {
-	for n := range v.Nodes.All() {
-		matters := n.GetId() == s.Node.ID || n.GetRole() == swarmv1.NodeRole_MANAGER && n.GetDescription() != nil
-		if matters && !extension.CapabilitiesOf(n.GetDescription()).LeaseReports {
-			return false
-		}
-	}
-	return true
 }
 
 // KeepsMajority reports whether the managers that are up have a majority without a node. Those with an ID in unreachable do not

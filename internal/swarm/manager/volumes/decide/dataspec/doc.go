@@ -1,3 +1,3 @@
 // Package dataspec decides what the data of a service means for its stored specs: what a rollback keeps, what a prune must
-// keep, and which records replace the constraints of release 0.3.0.
+// keep, and which records replace stored pins.
 package dataspec

@@ -173,7 +173,7 @@ func (in survey) checkAutomatic(l *localvolume.Lease, earlier []*datagroup.Claim
 		if !slices.ContainsFunc(l.Volumes, p.Has) {
 			continue
 		}
-		if lag := lagOf(in.view, l, s); lag > localvolume.MaxLag(p.Interval) {
+		if lag := lagOf(l, s); lag > localvolume.MaxLag(p.Interval) {
 			return nil, outdated("the copy was stale: %s may have served for %s after its time", l.Home, lag.Round(time.Second))
 		}
 		if !in.hasAllData(l, s, p) {
@@ -183,10 +183,10 @@ func (in survey) checkAutomatic(l *localvolume.Lease, earlier []*datagroup.Claim
 	return s, nil
 }
 
-// lagOf returns for how long a lease may have been renewed after the time of its standby. Older releases do not count that. With
-// them, it is the difference between the times of two leaders.
-func lagOf(v *store.View, l *localvolume.Lease, s *localvolume.Standby) time.Duration {
-	if s.Lag > 0 && datagroup.CountsLag(v, s) {
+// lagOf returns for how long a lease may have been renewed after the time of its standby. A standby without a Lag has had no round
+// under its lease yet. For that, it is the difference between the times of two leaders.
+func lagOf(l *localvolume.Lease, s *localvolume.Standby) time.Duration {
+	if s.Lag > 0 {
 		return s.Lag + l.Vouched
 	}
 	if l.LastContact.IsZero() {

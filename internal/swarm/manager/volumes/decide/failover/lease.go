@@ -114,7 +114,7 @@ func checkLease(v *store.View, l *localvolume.Lease, writers []*swarmv1.Service)
 			return records.Conflict("service %s cannot be fenced: %s", t.GetServiceAnnotations().GetName(), why)
 		}
 	}
-	return datagroup.CheckLeaseReleases(v, datagroup.LeaseLength(writers...), l.Home.ID, l.Witness.ID)
+	return datagroup.CheckLeaseVersions(v, l.Home.ID, l.Witness.ID)
 }
 
 // CheckLeaseRenewal returns an error if a single fault could end all renewals of a lease, and so stop its home for

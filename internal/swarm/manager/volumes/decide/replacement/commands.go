@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -57,10 +58,8 @@ func Use(tx *store.Tx, volume, nodeID string, found localvolume.Facts, now time.
 // makeCurrent is Use for a caller that knows that the home no longer serves. It modifies r.
 func makeCurrent(tx *store.Tx, r *localvolume.Record, nodeID string, found localvolume.Facts, now time.Time) error {
 	n := tx.Nodes.Get(nodeID)
-	hasRejoined := records.HasRejoined(tx.View, r.Node) && r.Node.Hostname == n.GetDescription().GetHostname()
-	if hasRejoined && extension.CapabilitiesOf(n.GetDescription()).IsOld() {
-		return records.Conflict("upgrade skep on %s first: a release before 0.2.0 leaves the containers of the machine's former "+
-			"node running, so two of them could write to %s", r.Node, r.Name)
+	if extension.IsTooOld(n) { // it may have left the containers of the machine's former node running
+		return records.Conflict("%v", compat.TooOld(localvolume.NodeOf(n).String()))
 	}
 	if c := r.CopyOn(nodeID); c != nil && (c.Origin != localvolume.Found || c.Token != "" || c.Requested) {
 		found.Token = "" // it may be retired meanwhile, so the volume controller asks again

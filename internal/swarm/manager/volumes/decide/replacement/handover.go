@@ -30,7 +30,7 @@ func PlanHandover(v *store.View, h *localvolume.Handover) (*records.Operation, e
 			if slices.Contains(op.Names(), name) {
 				return nil, errdefs.ErrInvalidArgument.WithMessage("volume " + name + " is named twice")
 			}
-			r.Move = &localvolume.Move{ID: h.ID, Kind: h.Kind, To: l.Node, Phase: op.Phase, Standby: localvolume.NoStandby}
+			r.Move = &localvolume.Move{ID: h.ID, Kind: h.Kind, To: l.Node, Phase: op.Phase}
 			op.Records = append(op.Records, r)
 		}
 	}
@@ -136,8 +136,8 @@ func endHandover(tx *store.Tx, op *records.Operation, why string, now time.Time)
 	return records.PutJSON(tx, localvolume.HandoverKind, ended.ID, &ended)
 }
 
-// isBroken reports whether a handover has lost some of its moves. A leader of an earlier release undoes them, and so does
-// skep restore. The records then no longer keep tasks from the data, so the handover must not go on.
+// isBroken reports whether a handover has lost some of its moves. skep restore undoes them. The records then no
+// longer keep tasks from the data, so the handover must not go on.
 func isBroken(op *records.Operation) bool {
 	isStaged := op.Kind == localvolume.ImportMove || op.Kind == localvolume.RestoreMove
 	return isStaged && (op.Handover == nil || !slices.Equal(op.Names(), op.Handover.Names()))

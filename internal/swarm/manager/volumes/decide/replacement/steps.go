@@ -32,7 +32,7 @@ type Result struct {
 // [*localvolume.TargetError] if another target may work.
 func Obstacle(v *store.View, op *records.Operation) error {
 	if isBroken(op) {
-		return records.Conflict("a leader with an earlier release, or skep restore, has interrupted it")
+		return records.Conflict("skep restore has interrupted it")
 	}
 	if op.Kind == localvolume.PlainMove && tasks.NodeDown(v.Nodes.Get(op.Home().ID)) {
 		return records.Conflict("node %s went down", op.Home())

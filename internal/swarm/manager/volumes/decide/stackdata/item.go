@@ -127,10 +127,8 @@ func placeOf(v *store.View, u Use, r *localvolume.Record) Place {
 // Answered returns the item with the obstacles that the node with its data has reported. A container that runs is none,
 // because a restore asks the user to stop it.
 func (i Item) Answered(usage localvolume.Usage) Item {
-	// Release 0.4.0 has no IsBusy. It describes a path, without OlderBase, only if nothing but a container is in the way.
-	isBusy := usage.IsBusy || usage.Path != "" && usage.OlderBase == ""
 	reason := usage.CannotReceive
-	if usage.Immovable != "" && !isBusy {
+	if usage.Immovable != "" && !usage.IsBusy {
 		reason = usage.Immovable
 	}
 	if reason != "" {
@@ -155,7 +153,7 @@ func WhyAway(v *store.View, names []string) string {
 			return why
 		}
 		if r.Token == "" {
-			return r.Node.String() + " has not identified " + name + " yet, which needs skep 0.3.0 beside its engine"
+			return r.Node.String() + " has not identified " + name + " yet, which needs skep beside its engine"
 		}
 	}
 	return ""

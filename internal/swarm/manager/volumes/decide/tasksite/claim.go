@@ -109,7 +109,7 @@ func Displaced(v *store.View, t *swarmv1.Task) bool {
 			return false
 		}
 		_, wasBound := extension.NotesOf(t).Homes.Of(m.Name)
-		// Tasks from before 0.3.0 lack that note. They must not come back with their node on an outdated copy either.
+		// Stored tasks may lack that note. They must not come back with their node on an outdated copy either.
 		wasBound = wasBound || (extension.StopDeferred(t) && belongsAtHome(t, m, r))
 		isElsewhere := r.State == localvolume.Placed && records.Successor(v, r.Node.ID) != records.Successor(v, t.GetNodeId())
 		hasLostHome := wasBound && (isElsewhere || r.State == localvolume.GivenUp)

@@ -122,7 +122,7 @@ func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Serv
 		site.Unknown = true
 	}
 	if site.Node == "" && len(homeless) > 0 {
-		linked := datagroup.Link(v, skeplabel.LinkedOf(service.GetSpec().GetAnnotations()), homeless...)
+		linked := datagroup.Link(v, homeless...)
 		site.Node, site.Suitable = linked.Home, linked.Suitable
 	}
 	site.Node = records.Successor(v, cmp.Or(site.Node, formerEngine(v, t)))
@@ -167,7 +167,7 @@ func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, s
 	case r.State == localvolume.Placed && tasks.NodeDown(v.Nodes.Get(r.Node.ID)):
 		s.require(v, r, r.Node) // that is the first thing to mend
 	case r.State == localvolume.Placed && m.Target != "" && !records.KeepsAnonymous(v.Nodes.Get(r.Node.ID)):
-		s.wait(r, "an anonymous one, which skep on %s is too old to mount; upgrade it", r.Node)
+		s.wait(r, "an anonymous one, which %s cannot mount without skep", r.Node)
 	case r.PerNode && !m.Writes:
 		s.restrict(r)
 	case len(r.Silent) > 0:

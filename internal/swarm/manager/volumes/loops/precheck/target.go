@@ -11,7 +11,6 @@ import (
 
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
@@ -131,15 +130,10 @@ func checkStandbyPlace(
 	if err != nil {
 		return usage, err
 	}
-	// Release 0.3.0 does not describe paths.
-	isUpgraded := extension.CapabilitiesOf(v.Nodes.Get(s.Node.ID).GetDescription()).StackData
-	if obstacle := cmp.Or(usage.Immovable, usage.CannotReceive); obstacle != "" && (isUpgraded || !localvolume.IsDirectory(name)) {
+	if obstacle := cmp.Or(usage.Immovable, usage.CannotReceive); obstacle != "" {
 		return usage, records.Conflict("no failover is possible: %s", obstacle)
 	}
-	if !isUpgraded && s.Tokens[name] == localvolume.FileToken {
-		return usage, records.Conflict("no failover is possible: skep on %s is too old for the single file %s; upgrade it", s.Node, name)
-	}
-	isOwn := isUpgraded && (s.Installing || records.Get(v, name).KnowsDataOn(s.Node.ID))
+	isOwn := s.Installing || records.Get(v, name).KnowsDataOn(s.Node.ID)
 	if isOwn || usage.Path == "" && !localvolume.IsDirectory(name) {
 		return usage, nil
 	}
@@ -162,7 +156,7 @@ func (c Checker) CheckTargetData(ctx context.Context, op *records.Operation, rep
 		if err := c.checkInnerData(op, r); err != nil {
 			return &localvolume.TargetError{Err: err}
 		}
-		if op.Standby != "" || op.Replace {
+		if op.Handover != nil || op.Standby != "" || op.Replace {
 			continue
 		}
 		if err := c.checkExpendable(ctx, r, report.Targets[r.Name].Path); err != nil {

@@ -56,8 +56,7 @@ func (p *passSource) stage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	view := p.Store.View()
-	if !isInUse || !records.CopiesLive(view.Nodes.Get(p.Home().ID)) || !records.CopiesLive(view.Nodes.Get(p.To.ID)) {
+	if !isInUse {
 		return nil
 	}
 	p.attempt = randomid.New()

@@ -175,7 +175,7 @@ func (s *standbySource) formerOf(r *localvolume.Record) localvolume.Former {
 }
 
 // note enters the name that the target will give to its recorded copy. So the record follows that copy even if the node's
-// report is lost, or the node is too old to make one. The volume controller drops the entry if there is no such copy.
+// report is lost. The volume controller drops the entry if there is no such copy.
 func (s *standbySource) note(r *localvolume.Record) {
 	since := s.formerOf(r).Since
 	usage, isOutermost := s.report.Targets[r.Name]

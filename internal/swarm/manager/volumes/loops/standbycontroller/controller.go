@@ -174,7 +174,7 @@ func (c Controller) renew(ctx context.Context, s step) error {
 	round := *s.standby
 	round.Tokens, round.Time, round.Interval = s.protection.Tokens(), time.Now(), s.protection.Interval
 	round.Release = s.protection.Release(round.Time)
-	if s.mayConfirm(c.Store.View(), round.Time) && c.Engines.ConfirmStandby(ctx, &round, s.protection.Home().ID) {
+	if s.mayConfirm(round.Time) && c.Engines.ConfirmStandby(ctx, &round, s.protection.Home().ID) {
 		return c.recordUnchanged(ctx, s, round.Time)
 	}
 	cost, failure := c.Engines.RenewStandby(ctx, &round, s.protection.Home().ID)
@@ -190,7 +190,7 @@ func (c Controller) renew(ctx context.Context, s step) error {
 			stored.Release = round.Release
 			stored.IsUnchanged = false
 			stored.Pace = min(cost.Took, stored.LastRound.Took)
-			stored.Lag = s.lagAfter(c.Store.View(), cost.Took)
+			stored.Lag = s.lagAfter(cost.Took)
 			if stored.Replaced.Equal(round.Replaced) { // or else the data was replaced during this round
 				stored.Replaced = time.Time{}
 			}
@@ -215,7 +215,7 @@ func (c Controller) recordUnchanged(ctx context.Context, s step, began time.Time
 		stored.Time = began
 		stored.IsUnchanged = true
 		stored.Pace = min(stored.Pace, time.Since(began))
-		stored.Lag = s.lagAfter(c.Store.View(), time.Since(began))
+		stored.Lag = s.lagAfter(time.Since(began))
 	})
 }
 

@@ -3,9 +3,6 @@ package standbycontroller
 import (
 	"maps"
 	"time"
-
-	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 )
 
 // untilDue returns the time until a step should begin, which is not positive if it should now. previous is the job that has
@@ -43,9 +40,8 @@ func (s step) needsCopy(now time.Time) bool {
 	return s.standby.Error != "" || s.isInherited || hasOtherData || lacksRelease
 }
 
-// mayConfirm reports whether a round would store nothing but its time, if no file has changed. Older managers would not know
-// what the missing times mean.
-func (s step) mayConfirm(v *store.View, now time.Time) bool {
+// mayConfirm reports whether a round would store nothing but its time, if no file has changed.
+func (s step) mayConfirm(now time.Time) bool {
 	hasSameSettings := s.standby.Interval == s.protection.Interval && (s.standby.Lag > 0) == s.protection.FailsOver()
-	return !s.needsCopy(now) && hasSameSettings && !s.standby.Installing && datagroup.CountsLag(v, s.standby)
+	return !s.needsCopy(now) && hasSameSettings && !s.standby.Installing
 }

@@ -8,15 +8,14 @@ import (
 
 	"github.com/skep/skep/internal/lib/lastseen"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // lagAfter returns the lag to store after a round of some length. It is ahead of the true one by localvolume.RoundSlack. So the
 // next round ends before the true lag has caught up, and only a late one causes further writes.
-func (s step) lagAfter(v *store.View, took time.Duration) time.Duration {
-	if !s.protection.FailsOver() || !datagroup.CountsLag(v, s.standby) {
+func (s step) lagAfter(took time.Duration) time.Duration {
+	if !s.protection.FailsOver() {
 		return 0
 	}
 	return max(s.protection.Interval, took) + localvolume.RoundSlack

@@ -10,12 +10,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/swarm/manager/drain"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -135,13 +136,11 @@ func TestGroup_goesOnlyWhereItsReadersCanStart(t *testing.T) {
 	})
 }
 
-func TestGroup_takesNoDirectoryToAnOlderNode(t *testing.T) {
+func TestGroup_movesToNoNodeThatIsTooOld(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
-		s.member("db", mounting("data", "/shop/log"))
-		s.describeAs("n2", func(d *swarmv1.NodeDescription) {
-			d.Engine.Plugins = extension.Capabilities{Skep: true, EngineAPI: "full", MovesVolumes: true}.Plugins()
-		})
-		s.wantRefusal(s.startMove(replacement.MoveRequest{Volume: "data", To: "n2"}), "too old to move the directory")
+		s.member("db", mounting("data"))
+		s.describeAs("n2", storetest.MakeTooOld)
+		s.wantRefusal(s.startMove(replacement.MoveRequest{Volume: "data", To: "n2"}), compat.TooOld("n2").Error())
 	})
 }
 

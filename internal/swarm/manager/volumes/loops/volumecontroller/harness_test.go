@@ -123,9 +123,7 @@ func (s *swarm) do(f func(tx *store.Tx) error) {
 
 func (s *swarm) join(id, hostname string) {
 	s.engines.add(id)
-	can := extension.Capabilities{Skep: true, EngineAPI: "full", MovesVolumes: true, Socket: true, Compose: true, StackData: true}
-	can.Leases, can.Networks = true, true
-	can.LeaseReports = true
+	can := extension.Capabilities{Skep: true, EngineAPI: "full", MovesVolumes: true, Networks: true}
 	s.do(func(tx *store.Tx) error {
 		return tx.Create(&swarmv1.Node{
 			Id: id, Spec: &swarmv1.NodeSpec{}, Status: &swarmv1.NodeStatus{State: swarmv1.NodeStatus_READY},

@@ -8,7 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -123,17 +125,12 @@ func TestShortLease_isInTheForecast(t *testing.T) {
 	})
 }
 
-func TestShortLease_needsNodesThatKnowItsLength(t *testing.T) {
+func TestLease_endsIfItsHomeIsTooOld(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.shortLease()
-		s.changeNode("n1", func(n *swarmv1.Node) {
-			can := extension.CapabilitiesOf(n.GetDescription())
-			can.LeaseReports = false
-			n.Description = proto.CloneOf(n.GetDescription())
-			n.Description.Engine.Plugins = can.Plugins()
-		})
+		s.describeAs("n1", storetest.MakeTooOld)
 		s.pass(time.Second)
-		if s.lease() != nil || !strings.Contains(s.obstacle(), "n1 is too old for a failover after 15s") {
+		if s.lease() != nil || !strings.Contains(s.obstacle(), compat.TooOld("n1").Error()) {
 			s.Errorf("the lease is %+v, and the obstacle %q", s.lease(), s.obstacle())
 		}
 	})

@@ -82,7 +82,7 @@ func TestFile_canGetItsHomeBeforeAServiceMountsIt(t *testing.T) {
 	})
 }
 
-func TestFile_onAnOldNodeLeavesTheStandbyGoing(t *testing.T) {
+func TestFile_onSharedStorageLeavesTheStandbyGoing(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.engines.change("n1", func(d *disk) {
 			d.volumes[singleFile] = "keys"

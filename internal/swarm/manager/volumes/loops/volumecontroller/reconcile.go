@@ -79,14 +79,13 @@ func (v *volume) reconcile(ctx context.Context, r *localvolume.Record) *localvol
 }
 
 // followMachine updates the home if its machine has another node now. A machine that has joined again must show the
-// token. Backups of release 0.2.0 have none, so any data counts after a restore.
+// token. If a restored record has none, any data counts.
 func (v *volume) followMachine(ctx context.Context, r *localvolume.Record) {
 	if n := v.view.Nodes.Get(records.Successor(v.view, r.Node.ID)); n != nil {
 		r.Node = localvolume.NodeOf(n)
 	}
 	n := records.RejoinedAs(v.view, r.Node)
-	// A release before 0.2.0 leaves the containers of the former node running.
-	if n == nil || extension.CapabilitiesOf(n.GetDescription()).IsOld() {
+	if n == nil || extension.IsTooOld(n) { // it may have left the containers of the former node running
 		return
 	}
 	a := v.ask(ctx, n.GetId())

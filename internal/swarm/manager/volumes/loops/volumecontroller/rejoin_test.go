@@ -7,7 +7,9 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -35,14 +37,17 @@ func TestRecord_followsItsTokenToANewNodeOfTheSameMachine(t *testing.T) {
 	})
 }
 
-// An older release does not stop the containers of the machine's former node.
+// A version that is too old may not stop the containers of the machine's former node.
 func TestRecord_followsItsTokenOnlyAfterAnUpgradeOfTheNewNode(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		describe := func(node string, isNew bool) {
 			s.changeNode(node, func(n *swarmv1.Node) {
-				plugins := extension.Capabilities{Skep: true, EngineAPI: "full", Socket: isNew}.Plugins()
+				plugins := extension.Capabilities{Skep: true, EngineAPI: "full"}.Plugins()
 				n.Status = &swarmv1.NodeStatus{State: n.GetStatus().GetState(), Addr: "10.0.0.2"}
 				n.Description = &swarmv1.NodeDescription{Hostname: "n2", Engine: &swarmv1.EngineDescription{Plugins: plugins}}
+				if !isNew {
+					storetest.MakeTooOld(n.GetDescription())
+				}
 			})
 		}
 		s.database("n2")
@@ -52,7 +57,7 @@ func TestRecord_followsItsTokenOnlyAfterAnUpgradeOfTheNewNode(t *testing.T) {
 		describe("again", false)
 		s.wantWaiting("db", "a new node has its hostname")
 		err := s.try(func(tx *store.Tx) error { return replacement.Use(tx, "data", "again", localvolume.Facts{}, time.Now()) })
-		if !strings.Contains(fmt.Sprint(err), "upgrade skep on n2 first") {
+		if !strings.Contains(fmt.Sprint(err), compat.TooOld("n2").Error()) {
 			s.Errorf("skep volume use: got %v", err)
 		}
 		describe("again", true)

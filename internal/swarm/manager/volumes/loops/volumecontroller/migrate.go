@@ -28,7 +28,7 @@ func (c *Controller) dropPins(ctx context.Context) {
 			c.hasReadHistories = false
 		}
 	}
-	if !c.hasReadHistories && dataspec.MayUnpin(view) {
+	if !c.hasReadHistories {
 		c.hasReadHistories = true
 		for resource := range view.Resources.ByKind(history.Kind) {
 			update(c.unpinDeploy, resource.GetId())

@@ -16,6 +16,8 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
+// This file migrates the services that version 0.3.0 has stored.
+
 // A pin is the constraint by which skep deploy 0.3.0 keeps a service with its paths.
 const pinPrefix = "node.hostname=="
 
@@ -35,14 +37,14 @@ func Unpin(tx *store.Tx, settings localvolume.Settings, spec *swarmv1.ServiceSpe
 func Unpinned(
 	v *store.View, settings localvolume.Settings, spec *swarmv1.ServiceSpec,
 ) (_ *swarmv1.ServiceSpec, volumes []*localvolume.Record) {
-	if spec.GetAnnotations().GetLabels()[skeplabel.PinnedLabel] == "" || !MayUnpin(v) {
+	if spec.GetAnnotations().GetLabels()[skeplabel.PinnedLabel] == "" {
 		return spec, nil
 	}
 	s := &swarmv1.Service{Spec: proto.CloneOf(spec)}
 	hostname, paths := takePin(v, s)
 	n, _ := records.FindNode(v, hostname) // nil if it was removed
-	// An older node cannot identify a single file. But a node that is down may never be upgraded.
-	awaitsUpgrade := !tasks.NodeDown(n) && !extension.CapabilitiesOf(n.GetDescription()).StackData
+	// A node that is too old cannot identify a single file. But one that is down may never be upgraded.
+	awaitsUpgrade := !tasks.NodeDown(n) && extension.IsTooOld(n)
 	if len(paths) == 0 || awaitsUpgrade || !settings.Waits(s) {
 		return spec, nil
 	}
@@ -66,13 +68,6 @@ func Unpinned(
 	return s.GetSpec(), volumes
 }
 
-// MayUnpin reports whether all managers know skeplabel.DataPaths.
-func MayUnpin(v *store.View) bool {
-	return !slices.ContainsFunc(slices.Collect(v.Nodes.All()), func(n *swarmv1.Node) bool {
-		return n.GetRole() == swarmv1.NodeRole_MANAGER && !extension.CapabilitiesOf(n.GetDescription()).StackData
-	})
-}
-
 // takePin replaces the pin of s by the paths that it stands for: those of a project on a node, and those in or around
 // a directory that the stack writes to. It returns no paths if a user has removed the pin.
 func takePin(v *store.View, s *swarmv1.Service) (hostname string, paths []string) {
@@ -84,7 +79,7 @@ func takePin(v *store.View, s *swarmv1.Service) (hostname string, paths []string
 		}
 	}
 	// A deploy creates services one by one, so only this label may know of a writer yet.
-	written := skeplabel.LinkedOf(s.GetSpec().GetAnnotations()).Volumes
+	written := skeplabel.LinkedVolumes(s.GetSpec().GetAnnotations())
 	for _, other := range append(slices.Collect(v.Services.All()), s) {
 		for _, m := range localvolume.MountsOfSlot(other, localvolume.FirstSlot(other)) {
 			if m.WritesAtHome() && records.StackOf(other) == records.StackOf(s) {

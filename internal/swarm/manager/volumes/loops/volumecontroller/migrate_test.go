@@ -10,8 +10,8 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/control"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -37,18 +37,23 @@ func pinned(labels ...string) option {
 	}
 }
 
-// setStackData upgrades or downgrades nodes. n1 is the manager.
-func (s *swarm) setStackData(has bool, nodes ...string) {
-	for _, id := range nodes {
-		s.changeNode(id, func(n *swarmv1.Node) {
-			can := extension.CapabilitiesOf(n.GetDescription())
-			can.StackData = has
-			n.Description = &swarmv1.NodeDescription{Hostname: id, Engine: &swarmv1.EngineDescription{Plugins: can.Plugins()}}
-			if id == "n1" {
-				n.Role = swarmv1.NodeRole_MANAGER
-			}
-		})
-	}
+// upgrade gives a node that is too old the current version.
+func (s *swarm) upgrade(id string) {
+	s.describeAs(id, func(d *swarmv1.NodeDescription) { d.Engine.Labels = nil })
+	s.pass(time.Second)
+}
+
+// deployPinned stores a service that runs on n2 as 0.3.0 has left it, with that version on n2.
+func (s *swarm) deployPinned(mounts option) {
+	s.deploy("db", mounts, pinned("skep-deploy.pinned", ""))
+	s.wantRunning("db", "n2")
+	s.describeAs("n2", storetest.MakeTooOld)
+	s.do(func(tx *store.Tx) error {
+		service := store.Copy(tx.Services.ByName("db"))
+		service.Spec = proto.CloneOf(service.GetSpec())
+		service.Spec.Annotations.Labels["skep-deploy.pinned"] = "true"
+		return tx.Update(service)
+	})
 	s.pass(time.Second)
 }
 
@@ -77,14 +82,11 @@ func (s *swarm) request(service string, spec *swarmv1.ServiceSpec, rollback swar
 
 func TestPin_becomesRecordsAfterTheUpgradeAndRestartsNothing(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
-		s.setStackData(false, "n1")
-		s.setStackData(true, "n2")
 		for _, path := range []string{"/srv/db", "/srv/db/logs", "/srv/conf", "/etc/ssl"} {
 			s.fill("n2", path, "files")
 		}
 		s.fill("n1", "/srv/conf", "other files")
-		s.deploy("db", mounting("/srv/db", "/srv/db/logs:ro", "/srv/conf:ro", "/etc/ssl:ro"), pinned())
-		s.wantRunning("db", "n2")
+		s.deployPinned(mounting("/srv/db", "/srv/db/logs:ro", "/srv/conf:ro", "/etc/ssl:ro"))
 		old := s.named("db")
 		task := s.wanted("db")[0]
 		s.wantConstraints(old.GetSpec(), ownConstraint, pinOnN2)
@@ -102,21 +104,20 @@ func TestPin_becomesRecordsAfterTheUpgradeAndRestartsNothing(t *testing.T) {
 			return tx.Create(deploy)
 		})
 
-		s.setStackData(true, "n1")
+		s.upgrade("n2")
 		deploy, err := history.Decode(s.store.View().Resources.Get("deploy"))
 		if err != nil {
 			s.Fatal(err)
 		}
 		now := s.named("db")
-		again := s.request("db", old.GetSpec(), swarmv1.UpdateServiceRequest_NONE) // by the released client
-		for _, spec := range []*swarmv1.ServiceSpec{now.Spec, now.PreviousSpec, deploy.Services[0].Spec.ServiceSpec, again.Spec} {
+		for _, spec := range []*swarmv1.ServiceSpec{now.Spec, now.PreviousSpec, deploy.Services[0].Spec.ServiceSpec} {
 			s.wantConstraints(spec, ownConstraint)
 			if got := skeplabel.DataPaths.In(spec.Annotations.Labels); !slices.Equal(got, []string{"/srv/conf", "/srv/db", "/srv/db/logs"}) {
 				s.Errorf("got the data paths %q", got)
 			}
 		}
 		s.wantRunning("db", "n2")
-		if s.wanted("db")[0].GetId() != task.GetId() || now.UpdateStatus != nil || !proto.Equal(again.SpecVersion, old.SpecVersion) {
+		if s.wanted("db")[0].GetId() != task.GetId() || now.UpdateStatus != nil || !proto.Equal(now.SpecVersion, old.SpecVersion) {
 			s.Errorf("the service was updated: %v", s.named("db"))
 		}
 		if r := s.record("/srv/conf"); r == nil || r.Node.ID != "n2" || !r.Created {
@@ -127,16 +128,12 @@ func TestPin_becomesRecordsAfterTheUpgradeAndRestartsNothing(t *testing.T) {
 
 func TestPin_onALostNodeYieldsToTheRecord(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
-		s.setStackData(false, "n1", "n2")
 		s.fill("n2", directory, "rows")
-		s.deploy("db", mounting(directory), pinned())
-		s.wantRunning("db", "n2")
+		s.deployPinned(mounting(directory))
 		s.setUp("n2", false)
 		s.wantWaiting("db")
 		s.fill("n1", directory, "rows")
 		s.use(directory, "n1")
-		s.wantWaiting("db")
-		s.setStackData(true, "n1")
 		s.wantRunning("db", "n1")
 	})
 }
@@ -148,8 +145,8 @@ func TestPin_staysWhereRecordsCannotReplaceIt(t *testing.T) {
 		"a project elsewhere": func(*swarm) option {
 			return pinned("skep-deploy.paths", `{"Places":{"db":{"Source":"/srv/db","Node":"n1"}}}`)
 		},
-		"an older node": func(s *swarm) option {
-			s.setStackData(false, "n2")
+		"a node that is too old": func(s *swarm) option {
+			s.describeAs("n2", storetest.MakeTooOld)
 			return pinned()
 		},
 		"the path of another stack": func(s *swarm) option {
@@ -162,7 +159,6 @@ func TestPin_staysWhereRecordsCannotReplaceIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inSwarm(t, func(s *swarm) {
-				s.setStackData(true, "n1", "n2")
 				s.deploy("db", mounting(directory), pinned(), prepare(s))
 				s.pass(time.Second)
 				s.wantConstraints(s.named("db").GetSpec(), ownConstraint, pinOnN2)
