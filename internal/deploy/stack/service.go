@@ -130,7 +130,6 @@ func (w *workload) addStackLabels() {
 			w.spec.Labels[label] = cmp.Or(w.spec.Labels[label], value)
 		}
 	}
-
 }
 
 // IsScaledToZero reports whether a service is to have no replica.
