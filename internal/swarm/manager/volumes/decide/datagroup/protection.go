@@ -12,7 +12,6 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
-	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // Protection is the data that one standby should have: the parts that the services of a stack with the label
@@ -156,17 +155,3 @@ func (p *Protection) Tokens() map[string]string {
 
 // FailsOver reports whether a follower asks for an automatic failover.
 func (p *Protection) FailsOver() bool { return slices.ContainsFunc(p.Followers, FailsOver) }
-
-// slowRound is how much longer a standby may wait for one slow round before it is stale.
-const slowRound = 10 * time.Minute
-
-// IsStale reports whether the copy of a standby is older than two intervals and a minute. Without a copy, the age of the standby
-// counts. One slow round gets more time, as long as it does not fail, and the data and the standby are at hand.
-func (p *Protection) IsStale(s *localvolume.Standby, now time.Time) bool {
-	limit := localvolume.MaxLag(p.Interval)
-	mayRun := stackdata.WhyAway(p.view, s.Volumes()) == "" && !tasks.NodeDown(p.view.Nodes.Get(s.Node.ID))
-	if mayRun && s.Error == "" && 2*s.Pace <= limit {
-		limit += slowRound
-	}
-	return now.Sub(cmp.Or(s.AsOf(now), s.Created)) > limit
-}

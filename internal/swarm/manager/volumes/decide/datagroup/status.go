@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
-	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -64,38 +64,16 @@ func (p *Protection) addStatus(all map[string]*volumestatus.Standby, now time.Ti
 	}
 }
 
-// MarkFailovers sets FailsOver in a result of StandbyStatus, for the data whose stack would return without its home.
-func MarkFailovers(v *store.View, standbys map[string]*volumestatus.Standby, answers []*forecast.Stack) {
-	users := records.Users(v)
-	for name, s := range standbys {
-		l := records.LeaseOf(v, name)
-		if l == nil || l.State != localvolume.Held || s.Stale {
-			continue
-		}
-		answer := ForecastOf(answers, records.GetOrNew(v, name), users[name])
-		s.FailsOver = answer != nil && answer.Without(l.Home.ID).Outcome != forecast.StaysDown
-	}
-}
+// slowRound is how much longer a standby may wait for one slow round before it is stale.
+const slowRound = 10 * time.Minute
 
-// ForecastOf returns the answer for the stack or the service that some data belongs to, or nil.
-func ForecastOf(answers []*forecast.Stack, r *localvolume.Record, users []*records.User) *forecast.Stack {
-	if len(users) == 0 {
-		return nil
+// IsStale reports whether the copy of a standby is older than two intervals and a minute. Without a copy, the age of the standby
+// counts. One slow round gets more time, as long as it does not fail, and the data and the standby are at hand.
+func (p *Protection) IsStale(s *localvolume.Standby, now time.Time) bool {
+	limit := localvolume.MaxLag(p.Interval)
+	mayRun := stackdata.WhyAway(p.view, s.Volumes()) == "" && !tasks.NodeDown(p.view.Nodes.Get(s.Node.ID))
+	if mayRun && s.Error == "" && 2*s.Pace <= limit {
+		limit += slowRound
 	}
-	owner := max(0, slices.IndexFunc(users, func(u *records.User) bool { return u.Name() == r.Owner }))
-	wanted := StackFor(users[owner].Service)
-	for _, answer := range answers {
-		if answer.Name == wanted.Name && answer.IsService == wanted.IsService {
-			return answer
-		}
-	}
-	return nil
-}
-
-// StackFor returns an empty answer for the stack of a service, or for the service if it has none.
-func StackFor(s *swarmv1.Service) *forecast.Stack {
-	if stack := records.StackOf(s); stack != "" {
-		return &forecast.Stack{Name: stack}
-	}
-	return &forecast.Stack{Name: records.NameOf(s), IsService: true}
+	return now.Sub(cmp.Or(s.AsOf(now), s.Created)) > limit
 }
