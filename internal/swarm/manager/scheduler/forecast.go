@@ -258,8 +258,8 @@ func (l nodeLoss) ofData(s *swarmv1.Service, site *tasksite.Site) *verdict {
 			return stopped(s, &forecast.Obstacle{Cause: forecast.NoNode, Reason: err.Error(), Remedy: makeRoom})
 		}
 		v.Outage = max(v.Outage, l.waitAfterNotice(takeover.Lease)+installTime)
-		v.UsualLoss = max(v.UsualLoss, takeover.Interval)
-		v.MaxLoss = max(v.MaxLoss, takeover.Lease.MaxLoss(takeover.Interval))
+		v.UsualLoss = max(v.UsualLoss, takeover.UsualLoss)
+		v.MaxLoss = max(v.MaxLoss, takeover.MaxLoss)
 	}
 	return v
 }

@@ -19,8 +19,8 @@ type Takeover struct {
 	// Obstacle is nil if the standby would take over by itself. Lease is set then.
 	Obstacle *forecast.Obstacle
 	Lease    *localvolume.Lease
-	// Interval is the time between two syncs.
-	Interval time.Duration
+	// UsualLoss and MaxLoss are the periods of writes that the failover would give up. They are set together with Lease.
+	UsualLoss, MaxLoss time.Duration
 }
 
 // Takeovers has the answer for each volume that has a standby or should have one, by name.
@@ -116,7 +116,7 @@ func (in survey) checkLeased(p *datagroup.Protection, l *localvolume.Lease, s *l
 	case s.Images != p.Images():
 		return pending(forecast.NoImage, s.Node.String()+" is still getting the images for the standby")
 	}
-	return Takeover{Lease: l, Interval: p.Interval}
+	return Takeover{Lease: l, UsualLoss: p.Interval, MaxLoss: l.MaxLoss(p.Interval)}
 }
 
 // lackOfCopy is checkTakeover for data without a complete copy.
