@@ -201,7 +201,7 @@ func checkRun(o *runoptions.Options, spec *swarmv1.ServiceSpec) error {
 	return o.CheckTask(spec.GetTask())
 }
 
-// AfterOf returns the names of the services for which the tasks of a service wait.
+// AfterOf returns the names of the services for which the tasks of a service wait: the awaited ones of [DependenciesOf].
 func AfterOf(service *swarmv1.Annotations) []string { return valueOf(service, After, parseAfter) }
 
 func parseAfter(text string) ([]string, error) {
