@@ -28,6 +28,9 @@ type Finding struct {
 	Subject string `json:",omitempty"`
 	// Scope is what must be found well before the problem counts as over; see ScopeOrDefault. Only the doctor sets it.
 	Scope Scope `json:"-"`
+	// Owners has the stacks and services that the problem concerns, besides the owner of Scope. Each is a result of OfStack
+	// or OfService. Only the doctor sets it.
+	Owners []string `json:"-"`
 	// Since is when the problem began, or else when it was first seen.
 	Since time.Time `json:",omitzero"`
 	// IsEvent marks something that has happened at Since and needs no repair, such as an automatic failover. It is

@@ -168,14 +168,16 @@ func (d *diagnosis) checkQuorum() {
 // addManagersFindings adds the findings that managers have posted about other nodes. Several may have the same one.
 func (d *diagnosis) addManagersFindings() {
 	d.byManagers = map[topic]bool{}
-	added := map[finding.Finding]bool{}
+	added := map[string]bool{}
 	for _, m := range d.Nodes {
 		if m.Facts == nil {
 			continue
 		}
 		for _, f := range m.Facts.Findings {
-			if m.isAboutOther(f) && !added[f] {
-				added[f], d.byManagers[topic{f.Check, f.Node}] = true, true
+			key := f.Key() + f.Cause
+			if m.isAboutOther(f) && !added[key] {
+				added[key] = true
+				d.byManagers[topic{f.Check, f.Node}] = true
 				f.Scope = finding.Scope{Kind: finding.InManagers, Node: f.Node}
 				d.add(f)
 			}
