@@ -2,7 +2,7 @@ package finding
 
 import (
 	"log/slog"
-	"slices"
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -15,7 +15,7 @@ func TestSet_keepsTheLatestFindingsOfEachSource(t *testing.T) {
 	s.Replace("c", path)
 	s.Replace("a", clock)
 	s.Replace("c")
-	if got, want := s.List(), []Finding{clock, disk}; !slices.Equal(got, want) {
+	if got, want := s.List(), []Finding{clock, disk}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -62,7 +62,8 @@ func (e *Executor) MemoryKills() (found []finding.Finding) {
 		}
 		_, hasEnded := e.ended.Load(id)
 		isCurrent := !hasEnded && time.Since(time.Unix(kill.Time, 0)) < finding.Recent
-		if service != "" && isCurrent && !slices.Contains(found, f) {
+		isListed := slices.ContainsFunc(found, func(other finding.Finding) bool { return other.Subject == f.Subject })
+		if service != "" && isCurrent && !isListed {
 			found = append(found, f)
 		}
 	}
