@@ -100,7 +100,7 @@ func (p *planner) checkOtherStacks(d *dataItem) {
 
 // writerOutside returns a service outside the stack that writes to a directory, or nil.
 func (p *planner) writerOutside(name string) *swarmv1.Service {
-	for _, u := range p.users[name] {
+	for _, u := range p.stored.Users[name] {
 		isOutside := stackOf(u.Service) != p.Stack
 		if isOutside && u.Mount.Writes && u.Mount.Bound && !skeplabel.IsOneOff(u.Service) {
 			return u.Service

@@ -53,7 +53,7 @@ func (d *dataItem) isGivenUp() bool { return d.record != nil && d.record.State =
 type planner struct {
 	Input
 	result volumestatus.Homes
-	users  map[string][]*records.User
+	stored *stackdata.Data
 	// projectNodes has an entry for each path that is data. Its value is Bind.Node.
 	projectNodes map[string]string
 	// lacking has the nodes that lack a path of skeplabel.MachinePaths, by that path.
@@ -63,7 +63,7 @@ type planner struct {
 
 // Plan returns the homes of a stack's data.
 func Plan(in Input) volumestatus.Homes {
-	p := &planner{Input: in, users: records.Users(in.View), projectNodes: map[string]string{}}
+	p := &planner{Input: in, stored: stackdata.Read(in.View), projectNodes: map[string]string{}}
 	p.result.Data = map[string]volumestatus.Home{}
 	p.result.Paths = map[string][]volumestatus.PathSetting{}
 	p.lacking = map[string][]localvolume.Node{}
@@ -141,7 +141,7 @@ func (p *planner) addHome(d *dataItem) {
 
 // isNewMount reports whether the deployed version of a service, if there is one, does not mount a volume or a path.
 func (p *planner) isNewMount(s *swarmv1.Service, name string) bool {
-	return !slices.ContainsFunc(p.users[name], func(u *records.User) bool { return u.Service.GetId() == s.GetId() })
+	return !slices.ContainsFunc(p.stored.Users[name], func(u *records.User) bool { return u.Service.GetId() == s.GetId() })
 }
 
 // getsNewMount reports whether the deploy gives the data to a service that does not have it yet.

@@ -24,7 +24,7 @@ func (p *planner) countMachines() {
 		}
 	}
 	isUnknown := func(n localvolume.Node) bool { return n.ID == "" }
-	switch target := advice.HomesOf(p.View, p.users, p.Stack).Target; {
+	switch target := advice.HomesOf(p.stored, p.Stack).Target; {
 	case len(homes) == 0, slices.ContainsFunc(homes, isUnknown):
 	case len(homes) == 1 && slices.ContainsFunc(p.Planned, failsOver): // reportForecast says what its death means
 	case len(homes) == 1:
@@ -66,7 +66,7 @@ func (p *planner) reportCopies() {
 
 // isAskedElsewhere reports whether a service outside of the stack shares the data, and asks for its standby.
 func (p *planner) isAskedElsewhere(d *dataItem) bool {
-	return d.record != nil && slices.ContainsFunc(p.users[d.name], func(u *records.User) bool {
+	return d.record != nil && slices.ContainsFunc(p.stored.Users[d.name], func(u *records.User) bool {
 		return stackOf(u.Service) != p.Stack && datagroup.AsksForStandby(u, d.record)
 	})
 }

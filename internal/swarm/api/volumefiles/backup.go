@@ -46,7 +46,7 @@ func (s Router) export(w http.ResponseWriter, r *http.Request, vars map[string]s
 	}
 	hasBegun := false
 	begin := func(export volumestatus.Export) io.Writer {
-		omitted := slices.DeleteFunc(datagroup.GroupOf(view, records.Users(view), first).Records,
+		omitted := slices.DeleteFunc(datagroup.GroupOf(stackdata.Read(view), first).Records,
 			func(r *localvolume.Record) bool { return r == first || r.Owner == "" || tokens[r.Name] != "" })
 		export.Node, export.Omitted, hasBegun = records.DescribeNode(view, first.Node), len(omitted), true
 		description, _ := json.Marshal(export) // it cannot fail

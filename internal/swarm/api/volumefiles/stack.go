@@ -58,7 +58,7 @@ func whyNoVolumes(view *store.View, stack string) string {
 // stackVolumes returns the data that the services of a stack need at a home, except for the data of other stacks that
 // they only read. target may be nil.
 func stackVolumes(view *store.View, stack string, target *swarmv1.Node, withUnused bool) (list []volumestatus.StackVolume) {
-	users := records.Users(view)
+	data := stackdata.Read(view)
 	var names []string
 	for _, item := range stackdata.OfStack(view, stack) {
 		if item.Place == stackdata.AtHome && item.NeedsHome {
@@ -67,7 +67,7 @@ func stackVolumes(view *store.View, stack string, target *swarmv1.Node, withUnus
 	}
 	for r := range records.All(view) {
 		isMountable := r.Target == "" || anonymousMount(view, r) != ""
-		isUnused := r.Stack == stack && users[r.Name] == nil && r.State != localvolume.Shared && !r.PerNode
+		isUnused := r.Stack == stack && data.Users[r.Name] == nil && r.State != localvolume.Shared && !r.PerNode
 		if withUnused && isUnused && isMountable {
 			names = append(names, r.Name)
 		}
@@ -77,11 +77,11 @@ func stackVolumes(view *store.View, stack string, target *swarmv1.Node, withUnus
 	for _, name := range slices.Compact(names) {
 		r := records.GetOrNew(view, name)
 		v := volumestatus.StackVolume{Name: name, Mount: anonymousMount(view, r), Keys: keys[name]}
-		v.Shared = stackdata.WhyShared(view, users, stack, name)
+		v.Shared = data.WhyShared(stack, name)
 		v.Empty = !r.Created && !r.Unverified && r.State != localvolume.Ambiguous
 		if r.Node.ID != "" {
 			v.Home = records.DescribeNode(view, r.Node)
-			v.Stays = whyStays(view, users, r, target)
+			v.Stays = whyStays(data, r, target)
 			v.Lost = r.State == localvolume.Missing || v.Home.Down || v.Home.Removed
 		}
 		if r.Move != nil {
@@ -103,16 +103,16 @@ func anonymousMount(view *store.View, r *localvolume.Record) string {
 }
 
 // whyStays returns StackVolume.Stays.
-func whyStays(view *store.View, users map[string][]*records.User, r *localvolume.Record, target *swarmv1.Node) string {
+func whyStays(data *stackdata.Data, r *localvolume.Record, target *swarmv1.Node) string {
 	if target == nil || target.GetId() == r.Node.ID {
 		return ""
 	}
-	for _, u := range users[r.Name] {
+	for _, u := range data.Users[r.Name] {
 		if u.Mount.PerSlot && !localvolume.HasOneReplica(u.Service) {
 			return "each replica of " + u.Name() + " has its own data"
 		}
 	}
-	if err := datagroup.GroupOf(view, users, r).CheckAllowed(target); err != nil {
+	if err := datagroup.GroupOf(data, r).CheckAllowed(target); err != nil {
 		return err.Error()
 	}
 	return ""

@@ -10,6 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -75,14 +76,15 @@ func Losses(ctx context.Context, v *store.View, engines localvolume.Engines, nod
 func Immovable(
 	ctx context.Context, v *store.View, settings localvolume.Settings, engines localvolume.Engines, nodeID string,
 ) (reasons []string) {
-	users, checked := records.Users(v), map[string]bool{}
+	data := stackdata.Read(v)
+	checked := map[string]bool{}
 	for _, t := range Replicas(v, nodeID) {
 		for _, name := range tasksite.SiteOf(v, settings, t).Volumes {
 			if checked[name] || !tasks.Wanted(t) {
 				continue
 			}
 			checked[name] = true
-			group, err := datagroup.NewGroup(v, users, name)
+			group, err := datagroup.NewGroup(data, name)
 			if err == nil {
 				err = checkGroup(ctx, v, group, settings.MoveLimit, engines, checked)
 			}

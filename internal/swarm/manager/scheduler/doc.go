@@ -18,7 +18,7 @@
 // machine stays there (machine.go). The new data of a stack gets one home (home.go).
 //
 // Nodes keep the room that failovers would need (spare.go). After the loss of a machine, the replicas that a stack cannot do
-// without get their room first (recovery.go). forecast.go runs that code ahead of time, for the loss of each machine.
+// without get their room first (reservations.go). forecast.go runs that code ahead of time, for the loss of each machine.
 //
 // A round (plan.go) has these steps:
 //

@@ -122,7 +122,7 @@ type forecaster struct {
 	Preview
 	images      Images // may be nil
 	takeovers   failover.Takeovers
-	arrivals    []*datagroup.Claim
+	arrivals    []*datagroup.Demand
 	jobs        []*swarmv1.Service // and the services that are stopped
 	unreachable []string
 	holders     map[*swarmv1.Service][]string // the results of images
@@ -138,7 +138,7 @@ type verdict struct {
 type nodeLoss struct {
 	*forecaster
 	node     *swarmv1.Node
-	recovery *recovery
+	reserved *reservations
 	// noMajority is nil if the managers keep their majority.
 	noMajority *forecast.Obstacle
 }
@@ -149,8 +149,8 @@ func (f *forecaster) without(n *swarmv1.Node) (all []*verdict) {
 	f.cs.nodes.Remove(n.GetId())
 	defer f.cs.nodes.Update(n)
 	isLost := func(id string) bool { return id == n.GetId() || tasks.NodeDown(view.Nodes.Get(id)) }
-	loss := nodeLoss{forecaster: f, node: n, recovery: f.cs.reserveForData(f.round, f.arrivals, f.round.claims(), isLost)}
-	defer f.cs.releaseRecovery(loss.recovery)
+	loss := nodeLoss{forecaster: f, node: n, reserved: f.cs.reserveForData(f.round, f.arrivals, f.round.demands(), isLost)}
+	defer f.cs.releaseReservations(loss.reserved)
 	if !datagroup.KeepsMajority(view, n.GetId(), f.unreachable) {
 		loss.noMajority = &forecast.Obstacle{
 			Cause: forecast.NoMajority, Reason: "the managers that are left have no majority",
@@ -175,8 +175,8 @@ func (f *forecaster) without(n *swarmv1.Node) (all []*verdict) {
 // unrenewed returns a verdict for each service with a lease that would get no renewal: the managers have no majority, and the node of the
 // standby is lost.
 func (l nodeLoss) unrenewed() (all []*verdict) {
-	for _, c := range l.round.claims() {
-		if !l.recovery.isLost(c.NodeID) || l.recovery.isLost(c.Lease.Home.ID) {
+	for _, c := range l.round.demands() {
+		if !l.reserved.isLost(c.NodeID) || l.reserved.isLost(c.Lease.Home.ID) {
 			continue
 		}
 		for _, t := range c.Replicas {
@@ -194,7 +194,7 @@ func stopped(s *swarmv1.Service, o *forecast.Obstacle) *verdict {
 func (l nodeLoss) ofLastReplica(t *swarmv1.Task) *verdict {
 	view := l.round.view
 	s := view.Services.Get(t.GetServiceId())
-	site, roomErr := l.cs.reserveLastReplica(l.round, l.recovery, t)
+	site, roomErr := l.cs.reserveLastReplica(l.round, l.reserved, t)
 	v := l.ofData(s, site)
 	policy := s.GetSpec().GetTask().GetRestart()
 	switch {
@@ -254,7 +254,7 @@ func (l nodeLoss) ofData(s *swarmv1.Service, site *tasksite.Site) *verdict {
 		if takeover.Obstacle != nil {
 			return stopped(s, takeover.Obstacle)
 		}
-		if err := l.recovery.leaseErrors[takeover.Lease.ID]; err != nil {
+		if err := l.reserved.leaseErrors[takeover.Lease.ID]; err != nil {
 			return stopped(s, &forecast.Obstacle{Cause: forecast.NoNode, Reason: err.Error(), Remedy: makeRoom})
 		}
 		v.Outage = max(v.Outage, l.waitAfterNotice(takeover.Lease)+installTime)
@@ -293,7 +293,7 @@ func (f *forecaster) waitAfterNotice(l *localvolume.Lease) time.Duration {
 func (l nodeLoss) ofGlobals(there []*swarmv1.Task) (all []*verdict) {
 	for _, t := range there {
 		s := l.round.view.Services.Get(t.GetServiceId())
-		if s.GetSpec().GetGlobal() != nil && tasks.Occupies(t) && !runsElsewhere(l.round.view, s, l.recovery.isLost) {
+		if s.GetSpec().GetGlobal() != nil && tasks.Occupies(t) && !runsElsewhere(l.round.view, s, l.reserved.isLost) {
 			all = append(all, stopped(s, noNode(s, errors.New("it is global, and runs on no other"))))
 		}
 	}
@@ -327,7 +327,7 @@ func (l nodeLoss) ofJob(job *swarmv1.Service) *verdict {
 	if isHome && l.noMajority != nil {
 		return stopped(job, l.noMajority)
 	}
-	among, err := l.recovery.nodesFor(view, site)
+	among, err := l.reserved.nodesFor(view, site)
 	if err != nil {
 		return stopped(job, noNode(job, err))
 	}
@@ -336,7 +336,7 @@ func (l nodeLoss) ofJob(job *swarmv1.Service) *verdict {
 		return (len(among) == 0 || slices.Contains(among, n.GetId())) && l.cs.nodes.MayFit(needs, n.GetId())
 	}
 	if !slices.ContainsFunc(slices.Collect(view.Nodes.All()), mayRun) {
-		return stopped(job, noNode(job, l.cs.explainLastReplica(view, needs, among, l.recovery)))
+		return stopped(job, noNode(job, l.cs.explainLastReplica(view, needs, among, l.reserved)))
 	}
 	if v.MaxLoss == 0 {
 		return nil
@@ -359,7 +359,7 @@ func (f *forecaster) holdersOf(s *swarmv1.Service) []string {
 // lackOfImage returns an obstacle if no node that is left could get the image of a service.
 func (l nodeLoss) lackOfImage(s *swarmv1.Service) *forecast.Obstacle {
 	holders := l.holdersOf(s)
-	if holders == nil || slices.ContainsFunc(holders, func(id string) bool { return !l.recovery.isLost(id) }) {
+	if holders == nil || slices.ContainsFunc(holders, func(id string) bool { return !l.reserved.isLost(id) }) {
 		return nil
 	}
 	return &forecast.Obstacle{

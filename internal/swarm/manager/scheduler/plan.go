@@ -35,12 +35,12 @@ type round struct {
 
 	// homePlan is nil until homePlanOf is called.
 	homePlan *homePlan
-	// recovery is nil if no waiting task competes for room.
-	recovery *recovery
-	// leaseClaims is nil until claims is called, and spare is valid once hasSpare is set.
-	leaseClaims []*datagroup.Claim
-	spare       []spareRoom
-	hasSpare    bool
+	// reserved is nil if no waiting task competes for room.
+	reserved *reservations
+	// leaseDemands is nil until demands is called, and spare is valid once hasSpare is set.
+	leaseDemands []*datagroup.Demand
+	spare        []spareRoom
+	hasSpare     bool
 	// placed has the slots with local volumes that have got a node in this round.
 	placed map[slotKey]bool
 	// stranded has the groups that placeTasks leaves to planVolumeMoves.
@@ -72,7 +72,7 @@ type statusUpdate struct {
 func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 	r := cs.beginRound(view, now)
 	cs.planEvictions(r)
-	cs.keepRecoveryRoom(r)
+	cs.reserveForLostReplicas(r)
 
 	// Tasks and volumes that need certain nodes come first, before other tasks fill those nodes.
 	cs.placeTasks(r, pinnedGroups)
@@ -88,7 +88,7 @@ func (cs *clusterState) plan(view *store.View, now time.Time) *round {
 	if len(r.updates) == 0 {
 		cs.planTaskMoves(r)
 	}
-	cs.releaseRecovery(r.recovery)
+	cs.releaseReservations(r.reserved)
 	return r
 }
 

@@ -30,16 +30,16 @@ func (cs *clusterState) spareOf(r *round) []spareRoom {
 		return r.spare
 	}
 	r.hasSpare = true
-	byHome := map[string][]*datagroup.Claim{}
-	for _, c := range r.claims() {
-		isInRecovery := c.Lease.IsRevoked() || tasks.NodeDown(r.view.Nodes.Get(c.Lease.Home.ID))
-		if !isInRecovery && slices.ContainsFunc(c.Replicas, competes) {
-			byHome[c.Lease.Home.ID] = append(byHome[c.Lease.Home.ID], c)
+	byHome := map[string][]*datagroup.Demand{}
+	for _, d := range r.demands() {
+		isFailingOver := d.Lease.IsRevoked() || tasks.NodeDown(r.view.Nodes.Get(d.Lease.Home.ID))
+		if !isFailingOver && slices.ContainsFunc(d.Replicas, competes) {
+			byHome[d.Lease.Home.ID] = append(byHome[d.Lease.Home.ID], d)
 		}
 	}
 	most := map[string]nodeset.Allocation{}
 	for _, home := range slices.Sorted(maps.Keys(byHome)) {
-		for id, sum := range cs.roomOfClaims(r.view, byHome[home]) {
+		for id, sum := range cs.roomOfDemands(r.view, byHome[home]) {
 			most[id] = nodeset.Allocation{
 				CPU: max(most[id].CPU, sum.CPU), Memory: max(most[id].Memory, sum.Memory),
 				Ports: slices.Concat(most[id].Ports, sum.Ports), Generic: slices.Concat(most[id].Generic, sum.Generic),
@@ -52,20 +52,20 @@ func (cs *clusterState) spareOf(r *round) []spareRoom {
 	return r.spare
 }
 
-// roomOfClaims returns what some claims take together, by the ID of the node. It leaves out the claims that do not fit.
-func (cs *clusterState) roomOfClaims(view *store.View, claims []*datagroup.Claim) map[string]nodeset.Allocation {
+// roomOfDemands returns what some demands take together, by the ID of the node. It leaves out the demands that do not fit.
+func (cs *clusterState) roomOfDemands(view *store.View, demands []*datagroup.Demand) map[string]nodeset.Allocation {
 	sums := map[string]nodeset.Allocation{}
-	for _, c := range claims {
-		taken, _ := c.Reserve(view, cs.nodes) // the forecast reports a claim that does not fit
+	for _, d := range demands {
+		taken, _ := d.Reserve(view, cs.nodes) // the forecast reports a demand that does not fit
 		defer datagroup.Release(cs.nodes, taken...)
 		for _, room := range taken {
 			own := nodeset.AllocationOf(room.Task)
-			sum := sums[c.NodeID]
+			sum := sums[d.NodeID]
 			sum.CPU += own.CPU
 			sum.Memory += own.Memory
 			sum.Ports = append(sum.Ports, own.Ports...)
 			sum.Generic = append(sum.Generic, room.Placement.Generic...)
-			sums[c.NodeID] = sum
+			sums[d.NodeID] = sum
 		}
 	}
 	return sums

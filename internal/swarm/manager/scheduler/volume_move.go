@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 )
 
@@ -27,14 +28,14 @@ func (cs *clusterState) planVolumeMoves(r *round) {
 	if len(r.stranded) == 0 {
 		return
 	}
-	users := records.Users(r.view)
+	data := stackdata.Read(r.view)
 	for _, g := range r.stranded {
 		if slices.ContainsFunc(r.ongoingMoves, func(m volumeMove) bool { return m.group == g }) {
 			continue // it follows the move of an earlier task
 		}
 		var obstacle string
 		cs.visit(g.first(), func() {
-			cs.withOwnRoom(r, g, func() { obstacle = cs.planVolumeMove(r, g, users) })
+			cs.withOwnRoom(r, g, func() { obstacle = cs.planVolumeMove(r, g, data) })
 		})
 		if obstacle != "" {
 			r.report(g, cs.explainVolumeNode(r.view, g, obstacle))
@@ -44,7 +45,7 @@ func (cs *clusterState) planVolumeMoves(r *round) {
 }
 
 // planVolumeMove adds a move of the volumes of g's task to r, or returns why they do not move now.
-func (cs *clusterState) planVolumeMove(r *round, g *group, users map[string][]*records.User) (obstacle string) {
+func (cs *clusterState) planVolumeMove(r *round, g *group, data *stackdata.Data) (obstacle string) {
 	record := g.site.Record
 	var unfit []string
 	failure := ""
@@ -58,7 +59,7 @@ func (cs *clusterState) planVolumeMove(r *round, g *group, users map[string][]*r
 			return failure
 		}
 	}
-	together, err := datagroup.NewGroup(r.view, users, record.Name)
+	together, err := datagroup.NewGroup(data, record.Name)
 	if err != nil {
 		return err.Error()
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/model/forecast"
@@ -95,8 +96,8 @@ func awayCause(v *store.View, threats []forecast.Threat) *swarmv1.Node {
 // gatheredStacks returns a note for each node that has the data of at least two stacks more than another node, if a stack with a
 // standby can move there. Failovers and reboots gather stacks, and nothing moves them back.
 func gatheredStacks(v *store.View) (notes []finding.Finding) {
-	users := records.Users(v)
-	homes := datagroup.HomesByNode(v, users)
+	data := stackdata.Read(v)
+	homes := datagroup.HomesByNode(data)
 	nodes := slices.SortedStableFunc(v.Nodes.All(), func(a, b *swarmv1.Node) int {
 		return cmp.Compare(memberOf(a).Hostname, memberOf(b).Hostname)
 	})
@@ -105,7 +106,7 @@ func gatheredStacks(v *store.View) (notes []finding.Finding) {
 		count := len(homes[id])
 		var commands []string
 		for _, r := range slices.Clone(homes[id]) {
-			target := emptierNode(v, users, r, nodes, homes)
+			target := emptierNode(data, r, nodes, homes)
 			if target == nil {
 				continue
 			}
@@ -130,15 +131,15 @@ func gatheredStacks(v *store.View) (notes []finding.Finding) {
 
 // emptierNode returns the node with the fewest homes that a record's stack can move to, if that evens them out, or else nil.
 func emptierNode(
-	v *store.View, users map[string][]*records.User, r *localvolume.Record, nodes []*swarmv1.Node, homes map[string][]*localvolume.Record,
+	data *stackdata.Data, r *localvolume.Record, nodes []*swarmv1.Node, homes map[string][]*localvolume.Record,
 ) *swarmv1.Node {
 	candidates := slices.DeleteFunc(slices.Clone(nodes), func(n *swarmv1.Node) bool {
 		return len(homes[n.GetId()])+2 > len(homes[r.Node.ID])
 	})
-	if len(candidates) == 0 || records.StandbyOf(v, r.Name) == nil {
+	if len(candidates) == 0 || records.StandbyOf(data.View, r.Name) == nil {
 		return nil
 	}
-	group, err := datagroup.NewGroup(v, users, r.Name)
+	group, err := datagroup.NewGroup(data, r.Name)
 	if err != nil {
 		return nil
 	}

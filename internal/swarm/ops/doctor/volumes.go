@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/advice"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
@@ -135,9 +136,9 @@ func lossesByNode(v *store.View, standbys map[string]*volumestatus.Standby) map[
 
 // stackNotes returns advice for the stacks that need several machines. That is no fault, because such a stack works.
 func stackNotes(v *store.View) (notes []finding.Finding) {
-	users := records.Users(v)
+	data := stackdata.Read(v)
 	for _, stack := range stacksOf(v) {
-		h := advice.HomesOf(v, users, stack)
+		h := advice.HomesOf(data, stack)
 		if len(h.Homes) > 1 {
 			notes = append(notes, finding.Finding{
 				Check: finding.Volume,

@@ -8,7 +8,6 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
-	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -75,7 +74,7 @@ func (p *Plan) matchData(m *catalog.Manifest, stack string) (targets map[string]
 
 // ownData returns the data of a deployed stack that no other stack needs, and the names of the rest.
 func (p *Plan) ownData(stack string) (own []volumestatus.StackVolume, shared []string) {
-	users := records.Users(p.view)
+	data := stackdata.Read(p.view)
 	keys := stackdata.KeysOf(p.Present)
 	isData := map[string]bool{}
 	for _, item := range stackdata.OfStack(p.view, stack) {
@@ -84,7 +83,7 @@ func (p *Plan) ownData(stack string) (own []volumestatus.StackVolume, shared []s
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(isData)) {
-		if why := stackdata.WhyShared(p.view, users, stack, name); why != "" {
+		if why := data.WhyShared(stack, name); why != "" {
 			p.say("%s stays as it is: %s", name, why)
 			shared = append(shared, name)
 			continue

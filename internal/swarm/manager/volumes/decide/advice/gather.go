@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
@@ -23,12 +23,13 @@ type StackHomes struct {
 	Move   volumestatus.Ways
 }
 
-// HomesOf returns the homes of a stack. users is the result of Users.
-func HomesOf(v *store.View, users map[string][]*records.User, stack string) (h StackHomes) {
+// HomesOf returns the homes of a stack.
+func HomesOf(data *stackdata.Data, stack string) (h StackHomes) {
+	v := data.View
 	homes := map[string]string{}
 	belongs := func(u *records.User) bool { return localvolume.HomeStack(u.Service, u.Mount) == stack }
-	for _, name := range slices.Sorted(maps.Keys(users)) {
-		if !slices.ContainsFunc(users[name], belongs) {
+	for _, name := range slices.Sorted(maps.Keys(data.Users)) {
+		if !slices.ContainsFunc(data.Users[name], belongs) {
 			continue
 		}
 		if r := records.Get(v, name); r != nil && r.State == localvolume.Placed {
@@ -38,7 +39,7 @@ func HomesOf(v *store.View, users map[string][]*records.User, stack string) (h S
 	}
 	if h.Homes = slices.Sorted(maps.Values(homes)); len(homes) > 1 {
 		a := newAdvice(v, h.Records)
-		h.Target = a.offerMove(users, nil)
+		h.Target = a.offerMove(data, nil)
 		h.Move = a.ways
 	}
 	return h
@@ -47,7 +48,7 @@ func HomesOf(v *store.View, users map[string][]*records.User, stack string) (h S
 // offerMove offers the moves that bring all records to one node, and returns its hostname or "". It prefers the node
 // that has most of them, and then that of the last one: a task lists the data that it only reads last.
 // suits may be nil.
-func (a *advice) offerMove(users map[string][]*records.User, suits func(*swarmv1.Node) bool) string {
+func (a *advice) offerMove(data *stackdata.Data, suits func(*swarmv1.Node) bool) string {
 	score := map[string]int{a.volumes[len(a.volumes)-1].Node.ID: 1}
 	for _, r := range a.volumes {
 		score[r.Node.ID] += 2
@@ -57,7 +58,7 @@ func (a *advice) offerMove(users map[string][]*records.User, suits func(*swarmv1
 		if suits != nil && !suits(n) {
 			continue
 		}
-		if names, moved := a.movesTo(users, n); len(names) > 0 {
+		if names, moved := a.movesTo(data, n); len(names) > 0 {
 			target := localvolume.NodeOf(n).String()
 			a.volumes = append(a.volumes, moved...)
 			a.offer(volumestatus.MoveData, "move the data, which stops its tasks briefly", a.arguments(names, " "+target)...)
@@ -69,12 +70,12 @@ func (a *advice) offerMove(users map[string][]*records.User, suits func(*swarmv1
 
 // movesTo returns one volume of each group that has to move to a node, and all records of those groups. It returns
 // nothing if one of the moves would be refused.
-func (a *advice) movesTo(users map[string][]*records.User, n *swarmv1.Node) (names []string, moved []*localvolume.Record) {
+func (a *advice) movesTo(data *stackdata.Data, n *swarmv1.Node) (names []string, moved []*localvolume.Record) {
 	for _, r := range a.volumes {
 		if r.Node.ID == n.GetId() || slices.Contains(records.NamesOf(moved), r.Name) {
 			continue
 		}
-		g, err := datagroup.NewGroup(a.view, users, r.Name)
+		g, err := datagroup.NewGroup(data, r.Name)
 		if err != nil || g.CheckTarget(n) != nil || !g.To(n, false).KeepsCopiesOn(n.GetId()) {
 			return nil, nil
 		}

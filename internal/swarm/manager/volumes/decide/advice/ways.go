@@ -43,7 +43,7 @@ func WaysOut(v *store.View, suits func(*swarmv1.Node) bool, volumes ...*localvol
 		}
 		a.offerUse(r, "name the node that has the current data, and lose the writes that its copy lacks", "NODE")
 	case r.State == localvolume.Placed:
-		a.offerMove(records.Users(v), suits)
+		a.offerMove(stackdata.Read(v), suits)
 		return a.ways
 	default:
 		a.offerUse(r, "choose the current copy, and lose the writes that only other copies have", "NODE")

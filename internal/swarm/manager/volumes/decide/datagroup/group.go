@@ -8,6 +8,7 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -56,26 +57,25 @@ type scope struct {
 	forStandby bool
 }
 
-// NewGroup returns the group of a volume, or an error that says why the volume cannot move now. users is the result
-// of Users.
-func NewGroup(v *store.View, users map[string][]*records.User, volume string) (*Group, error) {
-	first := records.Get(v, volume)
+// NewGroup returns the group of a volume, or an error that says why the volume cannot move now.
+func NewGroup(data *stackdata.Data, volume string) (*Group, error) {
+	first := records.Get(data.View, volume)
 	if first == nil {
 		return nil, records.Unknown(volume)
 	}
 	if first.State != localvolume.Placed {
 		return nil, records.Conflict("volume %s has no current copy to move (it is %s); see skep volume ls", volume, first.State)
 	}
-	g := GroupOf(v, users, first)
+	g := GroupOf(data, first)
 	return g, g.parts[0].checkSource()
 }
 
 // GroupOf is like NewGroup, but checks nothing.
-func GroupOf(v *store.View, users map[string][]*records.User, first *localvolume.Record) *Group {
-	in := scope{view: v, users: users}
+func GroupOf(data *stackdata.Data, first *localvolume.Record) *Group {
+	in := scope{view: data.View, users: data.Users}
 	g := Union(in.partOf(first))
 	stack := g.stack()
-	for _, name := range slices.Sorted(maps.Keys(users)) {
+	for _, name := range slices.Sorted(maps.Keys(data.Users)) {
 		if r := g.neighbor(name); r != nil && stack != "" && in.homeStack(r) == stack {
 			g = Union(append(g.parts, in.partOf(r))...)
 		}
@@ -83,9 +83,9 @@ func GroupOf(v *store.View, users map[string][]*records.User, first *localvolume
 	return g
 }
 
-// StandbyPart returns the part of a volume as a standby has it. users is the result of Users.
-func StandbyPart(v *store.View, users map[string][]*records.User, first *localvolume.Record) *Group {
-	return scope{view: v, users: users, forStandby: true}.partOf(first)
+// StandbyPart returns the part of a volume as a standby has it.
+func StandbyPart(data *stackdata.Data, first *localvolume.Record) *Group {
+	return scope{view: data.View, users: data.Users, forStandby: true}.partOf(first)
 }
 
 // To returns what a move to a node takes of the group. automatic is MoveRequest.Automatic.

@@ -39,8 +39,8 @@ type Protection struct {
 type surroundings struct {
 	all []*Protection
 	// stacks has the services of each stack, without the jobs of skep run.
-	stacks map[string][]*swarmv1.Service
-	claims []*Claim
+	stacks  map[string][]*swarmv1.Service
+	demands []*Demand
 }
 
 // StandbyInterval returns the interval in a service's label skep.standby, or zero.
@@ -81,7 +81,7 @@ func Protections(v *store.View) (all []*Protection) {
 		return nil
 	}
 	standbys := records.Standbys(v)
-	shared := &surroundings{all: all, stacks: servicesByStack(v), claims: Claims(v)}
+	shared := &surroundings{all: all, stacks: servicesByStack(v), demands: Demands(v)}
 	for _, p := range all {
 		p.surroundings = shared
 		for _, s := range p.Followers {

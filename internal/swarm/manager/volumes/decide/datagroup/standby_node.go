@@ -66,7 +66,7 @@ func (p *Protection) optionsBeside(n *swarmv1.Node, now time.Time) (options []*l
 	if former := p.betterFormerHome(n, now); former != nil {
 		return []*localvolume.Standby{former}, ""
 	}
-	if p.checkRoom(n, nil, p.claimsBefore(n)...) != nil {
+	if p.checkRoom(n, nil, p.demandsBefore(n)...) != nil {
 		if others, _ := p.bestCandidates(now); len(others) > 0 {
 			return others, ""
 		}
@@ -97,10 +97,10 @@ func (p *Protection) betterFormerHome(present *swarmv1.Node, now time.Time) *loc
 		}
 		s := p.standbyOn(n, now)
 		hasFullDisk := extension.DiskOf(n.GetDescription()) != extension.DiskOK
-		if hasFullDisk || p.getsNoLease(s) || p.checkMounts(n) != nil || p.checkRoom(n, nil, p.claimsBefore(n)...) != nil {
+		if hasFullDisk || p.getsNoLease(s) || p.checkMounts(n) != nil || p.checkRoom(n, nil, p.demandsBefore(n)...) != nil {
 			continue
 		}
-		homes := HomesByNode(p.view, p.users)
+		homes := HomesByNode(&stackdata.Data{View: p.view, Users: p.users})
 		coming := p.comingWith()
 		if len(homes[n.GetId()])+coming[n.GetId()] < len(homes[present.GetId()])+coming[present.GetId()] {
 			return s
@@ -110,11 +110,11 @@ func (p *Protection) betterFormerHome(present *swarmv1.Node, now time.Time) *loc
 }
 
 // HomesByNode returns the stacks, and the services outside of stacks, that have data in use on each node, by its ID. Each is
-// given by one of its records. users is the result of Users.
-func HomesByNode(v *store.View, users map[string][]*records.User) map[string][]*localvolume.Record {
+// given by one of its records.
+func HomesByNode(data *stackdata.Data) map[string][]*localvolume.Record {
 	homes := map[string][]*localvolume.Record{}
-	for _, name := range slices.Sorted(maps.Keys(users)) {
-		r := records.GetOrNew(v, name)
+	for _, name := range slices.Sorted(maps.Keys(data.Users)) {
+		r := records.GetOrNew(data.View, name)
 		hasSameOwner := func(other *localvolume.Record) bool {
 			return cmp.Or(other.Stack, other.Owner) == cmp.Or(r.Stack, r.Owner)
 		}
@@ -139,9 +139,9 @@ func (p *Protection) comingWith() map[string]int {
 	return coming
 }
 
-// claimsBefore returns the claims that would get their room on a node before the protected data, if its home were lost.
-func (p *Protection) claimsBefore(n *swarmv1.Node) (earlier []*Claim) {
-	for _, c := range p.claims {
+// demandsBefore returns the demands that would get their room on a node before the protected data, if its home were lost.
+func (p *Protection) demandsBefore(n *swarmv1.Node) (earlier []*Demand) {
+	for _, c := range p.demands {
 		isOwn := slices.ContainsFunc(c.Lease.Volumes, p.Has)
 		if isOwn && c.NodeID == n.GetId() {
 			break
@@ -202,7 +202,7 @@ func (p *Protection) Bundle(options []*localvolume.Standby) *Bundle {
 // candidates returns a standby for each suitable node, and the reason why one of the others is not suitable.
 func (p *Protection) candidates(now time.Time) (all []*localvolume.Standby, example string) {
 	for n := range p.view.Nodes.All() {
-		switch err := p.checkStandby(n, p.claimsBefore(n)...); {
+		switch err := p.checkStandby(n, p.demandsBefore(n)...); {
 		case n.GetId() == p.Home().ID:
 		case err != nil:
 			example = ": " + err.Error()
@@ -221,8 +221,8 @@ func (p *Protection) standbyOn(n *swarmv1.Node, now time.Time) *localvolume.Stan
 	return &localvolume.Standby{Node: localvolume.NodeOf(n), Tokens: p.Tokens(), Created: now}
 }
 
-// checkStandby returns an error if a node cannot get the standby of the group. The earlier claims get their room first.
-func (g *Group) checkStandby(n *swarmv1.Node, earlier ...*Claim) error {
+// checkStandby returns an error if a node cannot get the standby of the group. The earlier demands get their room first.
+func (g *Group) checkStandby(n *swarmv1.Node, earlier ...*Demand) error {
 	if err := g.checkReceiver(n); err != nil {
 		return err
 	}

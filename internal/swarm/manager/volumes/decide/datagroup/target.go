@@ -95,9 +95,9 @@ func (g *Group) CheckAllowed(n *swarmv1.Node) error {
 	return g.parts[0].checkMounts(n)
 }
 
-// CheckHost returns an error if the followers of the group could not run on a node that has its data. The earlier claims get
+// CheckHost returns an error if the followers of the group could not run on a node that has its data. The earlier demands get
 // their room first.
-func (g *Group) CheckHost(n *swarmv1.Node, earlier ...*Claim) error {
+func (g *Group) CheckHost(n *swarmv1.Node, earlier ...*Demand) error {
 	if err := checkActive(n); err != nil {
 		return err
 	}
@@ -141,8 +141,8 @@ func (g *Group) checkMounts(n *swarmv1.Node) error {
 }
 
 // checkRoom returns an error if the group's replicas would not fit on a node beside its other tasks, MoveRequest.Reserved,
-// and those of the earlier claims that fit.
-func (g *Group) checkRoom(n *swarmv1.Node, reserved *nodeset.Allocation, earlier ...*Claim) error {
+// and those of the earlier demands that fit.
+func (g *Group) checkRoom(n *swarmv1.Node, reserved *nodeset.Allocation, earlier ...*Demand) error {
 	v := g.view
 	nodes := nodeset.New()
 	nodes.Update(n)
@@ -156,10 +156,10 @@ func (g *Group) checkRoom(n *swarmv1.Node, reserved *nodeset.Allocation, earlier
 	}
 	for _, c := range earlier {
 		if c.NodeID == n.GetId() {
-			_, _ = c.Reserve(v, nodes) // a claim that does not fit takes nothing
+			_, _ = c.Reserve(v, nodes) // a demand that does not fit takes nothing
 		}
 	}
-	own := &Claim{NodeID: n.GetId()}
+	own := &Demand{NodeID: n.GetId()}
 	for _, t := range g.replicas {
 		own.Replicas = append(own.Replicas, NextTask(v, v.Services.Get(t.GetServiceId()), t.GetSlot()))
 	}

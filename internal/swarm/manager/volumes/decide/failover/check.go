@@ -6,6 +6,7 @@ import (
 
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -26,13 +27,12 @@ func CheckFailover(v *store.View, volume string) (*localvolume.Standby, error) {
 
 // CheckStandby is CheckFailover without a look at the home.
 func CheckStandby(v *store.View, volume string) (*localvolume.Standby, error) {
-	return usableStandby(v, records.Users(v), volume, nil)
+	return usableStandby(stackdata.Read(v), volume, nil)
 }
 
-// usableStandby is CheckStandby. The earlier claims get their room on the standby's node first.
-func usableStandby(
-	v *store.View, users map[string][]*records.User, volume string, earlier []*datagroup.Claim,
-) (*localvolume.Standby, error) {
+// usableStandby is CheckStandby. The earlier demands get their room on the standby's node first.
+func usableStandby(data *stackdata.Data, volume string, earlier []*datagroup.Demand) (*localvolume.Standby, error) {
+	v := data.View
 	if records.Get(v, volume) == nil {
 		return nil, records.Unknown(volume)
 	}
@@ -44,12 +44,12 @@ func usableStandby(
 		return nil, records.Conflict("the standby of volume %s is on %s, which is down", volume, s.Node)
 	}
 	n := v.Nodes.Get(s.Node.ID)
-	g := datagroup.StandbyPart(v, users, records.Get(v, volume))
+	g := datagroup.StandbyPart(data, records.Get(v, volume))
 	if g.Home().ID == s.Node.ID && g.Records[0].State == localvolume.Placed {
 		return nil, records.Conflict("volume %s is on %s already, and has no new standby yet", volume, s.Node)
 	}
 	for _, name := range s.Volumes() {
-		part := datagroup.StandbyPart(v, users, records.Get(v, name))
+		part := datagroup.StandbyPart(data, records.Get(v, name))
 		hasMoved := g.Home().ID != "" && part.Home().ID != "" && part.Home().ID != g.Home().ID
 		if name != volume && (hasMoved || records.StandbyOf(v, name).ID != s.ID || part.CheckConstraints(n) != nil) {
 			delete(s.Tokens, name)
@@ -99,7 +99,7 @@ func MayRun(l *localvolume.Lease) bool {
 // CheckAutomatic is CheckStandby for the data of a lease, if no user has asked for the failover.
 func CheckAutomatic(v *store.View, l *localvolume.Lease) (*localvolume.Standby, error) {
 	earlier := datagroup.Arrivals(v)
-	for _, c := range datagroup.Claims(v) {
+	for _, c := range datagroup.Demands(v) {
 		if c.Lease.ID == l.ID {
 			break
 		}
@@ -130,12 +130,12 @@ func Expected(v *store.View, volume string) (*localvolume.Lease, *localvolume.St
 // survey has what the checks of all leases share.
 type survey struct {
 	view        *store.View
-	users       map[string][]*records.User
+	data        *stackdata.Data
 	protections []*datagroup.Protection
 }
 
 func newSurvey(v *store.View) survey {
-	return survey{view: v, users: records.Users(v), protections: datagroup.Protections(v)}
+	return survey{view: v, data: stackdata.Read(v), protections: datagroup.Protections(v)}
 }
 
 // outdatedError is a refusal that the next sync ends.
@@ -147,7 +147,7 @@ func outdated(format string, args ...any) error {
 	return outdatedError{records.Conflict(format, args...)}
 }
 
-func (in survey) checkAutomatic(l *localvolume.Lease, earlier []*datagroup.Claim) (*localvolume.Standby, error) {
+func (in survey) checkAutomatic(l *localvolume.Lease, earlier []*datagroup.Demand) (*localvolume.Standby, error) {
 	switch {
 	case l.State == localvolume.Offered:
 		return nil, records.Conflict("%s has not confirmed its lease", l.Home)
@@ -156,7 +156,7 @@ func (in survey) checkAutomatic(l *localvolume.Lease, earlier []*datagroup.Claim
 	case extension.ShutdownOf(in.view.Nodes.Get(l.Home.ID)) != extension.NoShutdown:
 		return nil, records.Conflict("%s was shut down with its data, and is expected back", l.Home)
 	}
-	s, err := usableStandby(in.view, in.users, l.Volumes[0], earlier)
+	s, err := usableStandby(in.data, l.Volumes[0], earlier)
 	if err != nil {
 		return nil, err
 	}
@@ -202,7 +202,7 @@ func (in survey) hasAllData(l *localvolume.Lease, s *localvolume.Standby, p *dat
 			continue
 		}
 		// The home may have created a volume without reporting it. The tasks that also mount that one would wait for it.
-		isNeeded := !records.IsOnlyReserved(r) && slices.ContainsFunc(l.Volumes, datagroup.StandbyPart(in.view, in.users, r).Has)
+		isNeeded := !records.IsOnlyReserved(r) && slices.ContainsFunc(l.Volumes, datagroup.StandbyPart(in.data, r).Has)
 		if _, exists := existing[r.Name]; exists || isNeeded {
 			return false
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/nodeset"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -29,7 +30,7 @@ type MoveRequest struct {
 // StartMove records a move, which the leader then carries out. It returns the ID of the move, and
 // the names of all volumes that take part. On error, it writes nothing.
 func StartMove(tx *store.Tx, req MoveRequest) (id string, names []string, err error) {
-	group, err := datagroup.NewGroup(tx.View, records.Users(tx.View), req.Volume)
+	group, err := datagroup.NewGroup(stackdata.Read(tx.View), req.Volume)
 	if err != nil {
 		return "", nil, err
 	}
@@ -58,7 +59,7 @@ func StartMove(tx *store.Tx, req MoveRequest) (id string, names []string, err er
 // moveReservations gives a new home to the directories in the group of first that are only reserved. It must be called
 // before the home of first changes.
 func moveReservations(tx *store.Tx, first *localvolume.Record, to localvolume.Node, automatic bool) error {
-	for _, r := range datagroup.GroupOf(tx.View, records.Users(tx.View), first).To(tx.Nodes.Get(to.ID), automatic).Records {
+	for _, r := range datagroup.GroupOf(stackdata.Read(tx.View), first).To(tx.Nodes.Get(to.ID), automatic).Records {
 		if records.IsOnlyReserved(r) {
 			r.Node = to
 			if err := records.Put(tx, r); err != nil {

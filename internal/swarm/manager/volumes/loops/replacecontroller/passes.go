@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -40,7 +41,7 @@ type passSource struct {
 func (o *operation) provideImages(ctx context.Context) (isInUse bool, _ error) {
 	view := o.Store.View()
 	running := slices.DeleteFunc(replacement.Awaited(view, o.Operation), func(t *swarmv1.Task) bool { return !tasks.Wanted(t) })
-	group := datagroup.GroupOf(view, records.Users(view), o.Records[0])
+	group := datagroup.GroupOf(stackdata.Read(view), o.Records[0])
 	for _, s := range group.To(view.Nodes.Get(o.To.ID), o.Automatic).Followers {
 		// A service that does not run may have no image anywhere, which must not hold the others back.
 		runs := slices.ContainsFunc(running, func(t *swarmv1.Task) bool { return t.GetServiceId() == s.GetId() })

@@ -10,7 +10,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/advice"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
-	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -90,7 +90,7 @@ func TestHomesOf_namesOnlyAMoveThatWouldWork(t *testing.T) {
 		want := func(target string, homes ...string) {
 			s.Helper()
 			s.pass(settleTime)
-			h := advice.HomesOf(s.store.View(), records.Users(s.store.View()), "shop")
+			h := advice.HomesOf(stackdata.Read(s.store.View()), "shop")
 			if h.Target != target || !slices.Equal(h.Homes, homes) {
 				s.Fatalf("got %+v, want the target %q for %v", h, target, homes)
 			}

@@ -26,8 +26,8 @@ import (
 // All other tasks get what remains. So the outcome does not depend on which tasks happen to arrive first, or to wait for
 // other services, and forecast.go can run the same code for a machine that is not lost yet.
 
-// recovery is the room that is kept in one round.
-type recovery struct {
+// reservations has the room that is kept in one round.
+type reservations struct {
 	// isLost reports whether the node with an ID is lost.
 	isLost func(nodeID string) bool
 	// kept has the room by slot. The slot is zero if any replica of the service may take it.
@@ -38,8 +38,8 @@ type recovery struct {
 	leaseErrors map[string]error
 }
 
-// keepRecoveryRoom begins the recovery of a round. The caller must release it.
-func (cs *clusterState) keepRecoveryRoom(r *round) {
+// reserveForLostReplicas makes the reservations of a round. The caller must release them.
+func (cs *clusterState) reserveForLostReplicas(r *round) {
 	if !slices.ContainsFunc(cs.groupOrder, func(g *group) bool { return competes(g.first()) }) {
 		return
 	}
@@ -48,46 +48,46 @@ func (cs *clusterState) keepRecoveryRoom(r *round) {
 		lost = slices.AppendSeq(lost, r.view.Tasks.ByNode(n.GetId()))
 	}
 	isLost := func(id string) bool { return tasks.NodeDown(r.view.Nodes.Get(id)) }
-	r.recovery = cs.reserveForData(r, datagroup.Arrivals(r.view), r.claims(), isLost)
+	r.reserved = cs.reserveForData(r, datagroup.Arrivals(r.view), r.demands(), isLost)
 	for _, t := range lastReplicas(r.view, lost, isLost) {
-		_, _ = cs.reserveLastReplica(r, r.recovery, t) // a replica without room says why in its own status
+		_, _ = cs.reserveLastReplica(r, r.reserved, t) // a replica without room says why in its own status
 	}
 }
 
-// claims returns datagroup.Claims, which it computes on first use.
-func (r *round) claims() []*datagroup.Claim {
-	if r.leaseClaims == nil {
-		r.leaseClaims = append([]*datagroup.Claim{}, datagroup.Claims(r.view)...)
+// demands returns datagroup.Demands, which it computes on first use.
+func (r *round) demands() []*datagroup.Demand {
+	if r.leaseDemands == nil {
+		r.leaseDemands = append([]*datagroup.Demand{}, datagroup.Demands(r.view)...)
 	}
-	return r.leaseClaims
+	return r.leaseDemands
 }
 
 // reserveForData has the steps 1 and 2.
-func (cs *clusterState) reserveForData(r *round, arrivals, claims []*datagroup.Claim, isLost func(string) bool) *recovery {
-	rec := &recovery{
+func (cs *clusterState) reserveForData(r *round, arrivals, demands []*datagroup.Demand, isLost func(string) bool) *reservations {
+	res := &reservations{
 		isLost: isLost, kept: map[slotKey]datagroup.Reservation{}, newHomes: map[string]string{}, leaseErrors: map[string]error{},
 	}
-	for _, c := range slices.Concat(arrivals, claims) {
-		if c.Lease != nil && !c.Lease.IsRevoked() && !isLost(c.Lease.Home.ID) {
+	for _, d := range slices.Concat(arrivals, demands) {
+		if d.Lease != nil && !d.Lease.IsRevoked() && !isLost(d.Lease.Home.ID) {
 			continue
 		}
-		taken, err := c.Reserve(r.view, cs.nodes)
+		taken, err := d.Reserve(r.view, cs.nodes)
 		for _, room := range taken {
 			key := slotKey{room.Task.GetServiceId(), room.Task.GetSlot()}
-			cs.releaseKept(rec, key) // a replica with data in two claims
-			rec.kept[key] = room
+			cs.releaseKept(res, key) // a replica with data in two demands
+			res.kept[key] = room
 		}
 		switch {
-		case c.Lease == nil:
+		case d.Lease == nil:
 		case err != nil:
-			rec.leaseErrors[c.Lease.ID] = err
+			res.leaseErrors[d.Lease.ID] = err
 		default:
-			for _, name := range c.Lease.Volumes {
-				rec.newHomes[name] = c.NodeID
+			for _, name := range d.Lease.Volumes {
+				res.newHomes[name] = d.NodeID
 			}
 		}
 	}
-	return rec
+	return res
 }
 
 // lastReplicas returns a made-up task for each replicated service that has one of some lost tasks, and no replica on another node.
@@ -134,31 +134,31 @@ type lackError string
 func (e lackError) Error() string { return "they lack " + string(e) }
 
 // reserveLastReplica is step 3 for one task. It returns the replica's site, and the reason if it gets no room.
-func (cs *clusterState) reserveLastReplica(r *round, rec *recovery, t *swarmv1.Task) (*tasksite.Site, error) {
+func (cs *clusterState) reserveLastReplica(r *round, res *reservations, t *swarmv1.Task) (*tasksite.Site, error) {
 	s := r.view.Services.Get(t.GetServiceId())
 	site := new(tasksite.SiteFor(r.view, cs.volumeSettings, s, t))
-	if _, isKept := rec.kept[slotKey{s.GetId(), t.GetSlot()}]; isKept {
+	if _, isKept := res.kept[slotKey{s.GetId(), t.GetSlot()}]; isKept {
 		return site, nil
 	}
-	among, err := rec.nodesFor(r.view, site)
+	among, err := res.nodesFor(r.view, site)
 	if err != nil {
 		return site, err
 	}
 	needs := nodeset.NewGroup(t, tasks.NetworkDrivers(t, s, r.view.Networks.Find), cs.strategy)
 	places := cs.nodes.Place(needs, 1, r.now, among...)
 	if len(places) == 0 {
-		return site, cs.explainLastReplica(r.view, needs, among, rec)
+		return site, cs.explainLastReplica(r.view, needs, among, res)
 	}
-	rec.kept[slotKey{service: s.GetId()}] = datagroup.Reservation{Task: t, Requirements: needs, Placement: places[0]}
+	res.kept[slotKey{service: s.GetId()}] = datagroup.Reservation{Task: t, Requirements: needs, Placement: places[0]}
 	return site, nil
 }
 
 // nodesFor returns the IDs of the nodes that the data of a task allows after the loss. None means all.
-func (rec *recovery) nodesFor(view *store.View, site *tasksite.Site) (among []string, _ error) {
+func (res *reservations) nodesFor(view *store.View, site *tasksite.Site) (among []string, _ error) {
 	home := site.Node
-	if site.Required && rec.isLost(home) {
-		home = rec.newHomes[site.Volumes[0]]
-		if home == "" || slices.ContainsFunc(site.Volumes, func(name string) bool { return rec.newHomes[name] != home }) {
+	if site.Required && res.isLost(home) {
+		home = res.newHomes[site.Volumes[0]]
+		if home == "" || slices.ContainsFunc(site.Volumes, func(name string) bool { return res.newHomes[name] != home }) {
 			return nil, errNoNewHome
 		}
 	}
@@ -167,7 +167,7 @@ func (rec *recovery) nodesFor(view *store.View, site *tasksite.Site) (among []st
 	}
 	var lacking *localvolume.Record
 	for n := range view.Nodes.All() {
-		if site.Required && n.GetId() != home || rec.isLost(n.GetId()) {
+		if site.Required && n.GetId() != home || res.isLost(n.GetId()) {
 			continue
 		}
 		if r := site.Excludes(n.GetId()); r != nil {
@@ -186,10 +186,10 @@ func (rec *recovery) nodesFor(view *store.View, site *tasksite.Site) (among []st
 }
 
 // explainLastReplica returns the reasons why the nodes that are left cannot take a task.
-func (cs *clusterState) explainLastReplica(view *store.View, needs *nodeset.Group, among []string, rec *recovery) error {
+func (cs *clusterState) explainLastReplica(view *store.View, needs *nodeset.Group, among []string, res *reservations) error {
 	var reasons []string
 	for n := range view.Nodes.All() {
-		if id := n.GetId(); !rec.isLost(id) && (len(among) == 0 || slices.Contains(among, id)) {
+		if id := n.GetId(); !res.isLost(id) && (len(among) == 0 || slices.Contains(among, id)) {
 			reasons = lists.AppendNew(reasons, cs.nodes.ExplainOn(needs, id).Reason())
 		}
 	}
@@ -199,15 +199,15 @@ func (cs *clusterState) explainLastReplica(view *store.View, needs *nodeset.Grou
 
 // withOwnRoom calls place while the room that is kept for the tasks of g is free. If they do not take it, it is kept again.
 func (cs *clusterState) withOwnRoom(r *round, g *group, place func()) {
-	if r.recovery == nil {
+	if r.reserved == nil {
 		place()
 		return
 	}
 	key := slotKey{g.key.service, g.first().GetSlot()}
-	if _, isKept := r.recovery.kept[key]; !isKept {
+	if _, isKept := r.reserved.kept[key]; !isKept {
 		key.slot = 0
 	}
-	room, isKept := cs.releaseKept(r.recovery, key)
+	room, isKept := cs.releaseKept(r.reserved, key)
 	updates := len(r.updates)
 	moves := len(r.ongoingMoves) + len(r.volumeMoves)
 	place()
@@ -217,27 +217,27 @@ func (cs *clusterState) withOwnRoom(r *round, g *group, place func()) {
 	}
 	if at, fits := cs.nodes.PlaceOn(room.Requirements, room.Placement.Node.GetId()); fits {
 		room.Placement = at
-		r.recovery.kept[key] = room
+		r.reserved.kept[key] = room
 	}
 }
 
 // releaseKept gives back the room of one slot, and returns it if there was any.
-func (cs *clusterState) releaseKept(rec *recovery, key slotKey) (_ datagroup.Reservation, wasKept bool) {
-	room, wasKept := rec.kept[key]
+func (cs *clusterState) releaseKept(res *reservations, key slotKey) (_ datagroup.Reservation, wasKept bool) {
+	room, wasKept := res.kept[key]
 	if wasKept {
 		datagroup.Release(cs.nodes, room)
-		delete(rec.kept, key)
+		delete(res.kept, key)
 	}
 	return room, wasKept
 }
 
-// releaseRecovery gives back all room of a recovery, which may be nil.
-func (cs *clusterState) releaseRecovery(rec *recovery) {
-	if rec == nil {
+// releaseReservations gives back all reserved room. res may be nil.
+func (cs *clusterState) releaseReservations(res *reservations) {
+	if res == nil {
 		return
 	}
 	byOrder := func(a, b slotKey) int { return cmp.Or(cmp.Compare(a.service, b.service), cmp.Compare(a.slot, b.slot)) }
-	for _, key := range slices.SortedFunc(maps.Keys(rec.kept), byOrder) {
-		cs.releaseKept(rec, key)
+	for _, key := range slices.SortedFunc(maps.Keys(res.kept), byOrder) {
+		cs.releaseKept(res, key)
 	}
 }

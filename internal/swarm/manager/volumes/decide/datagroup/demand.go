@@ -14,8 +14,8 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// Claim is the room that some replicas need on a node when their data comes there. They get all of it, or none.
-type Claim struct {
+// Demand is the room that some replicas need on a node when their data comes there. They get all of it, or none.
+type Demand struct {
 	// Lease is nil if the data has arrived already.
 	Lease  *localvolume.Lease
 	NodeID string
@@ -23,15 +23,15 @@ type Claim struct {
 	Replicas []*swarmv1.Task
 }
 
-// Claims returns the claim of each lease on the node of its standby. If a node lacks the room for all, the earlier ones get it.
-func Claims(v *store.View) []*Claim {
-	var all []*Claim
-	byVolume := map[string]*Claim{}
+// Demands returns the demand of each lease on the node of its standby. If a node lacks the room for all, the earlier ones get it.
+func Demands(v *store.View) []*Demand {
+	var all []*Demand
+	byVolume := map[string]*Demand{}
 	for _, l := range records.Leases(v) {
-		c := &Claim{Lease: l, NodeID: l.Witness.ID}
-		all = append(all, c)
+		d := &Demand{Lease: l, NodeID: l.Witness.ID}
+		all = append(all, d)
 		for _, name := range l.Volumes {
-			byVolume[name] = c
+			byVolume[name] = d
 		}
 	}
 	if len(all) == 0 {
@@ -40,18 +40,18 @@ func Claims(v *store.View) []*Claim {
 	for s, t := range replicasWithData(v) {
 		for _, m := range localvolume.MountsOf(s, t) {
 			// A reader without the label follows if it can, and does not hold the others back.
-			if c := byVolume[m.Name]; c != nil && m.Bound && (m.Writes || StandbyInterval(s) > 0) {
-				c.Replicas = append(c.Replicas, NextTask(v, s, t.GetSlot()))
+			if d := byVolume[m.Name]; d != nil && m.Bound && (m.Writes || StandbyInterval(s) > 0) {
+				d.Replicas = append(d.Replicas, NextTask(v, s, t.GetSlot()))
 				break
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b *Claim) int { return slices.Compare(a.Lease.Volumes, b.Lease.Volumes) })
+	slices.SortFunc(all, func(a, b *Demand) int { return slices.Compare(a.Lease.Volumes, b.Lease.Volumes) })
 	return all
 }
 
-// Arrivals returns a claim for each replica that waits, and whose data has got another home since the replica last ran.
-func Arrivals(v *store.View) (all []*Claim) {
+// Arrivals returns a demand for each replica that waits, and whose data has got another home since the replica last ran.
+func Arrivals(v *store.View) (all []*Demand) {
 	for s, t := range replicasWithData(v) {
 		if tasks.WasAssigned(t) {
 			continue
@@ -61,7 +61,7 @@ func Arrivals(v *store.View) (all []*Claim) {
 			r := records.GetOrNew(v, m.Name)
 			hasMoved := last != nil && r.State == localvolume.Placed && r.Node.ID != last.GetNodeId()
 			if m.Bound && hasMoved && r.Move == nil {
-				all = append(all, &Claim{NodeID: r.Node.ID, Replicas: []*swarmv1.Task{NextTask(v, s, t.GetSlot())}})
+				all = append(all, &Demand{NodeID: r.Node.ID, Replicas: []*swarmv1.Task{NextTask(v, s, t.GetSlot())}})
 				break
 			}
 		}
@@ -103,19 +103,19 @@ type Reservation struct {
 	Placement    nodeset.Placement
 }
 
-// Reserve takes the room of a claim in a set of nodes. If a replica does not fit, it takes nothing, and returns the reason.
-func (c *Claim) Reserve(v *store.View, nodes *nodeset.Set) (taken []Reservation, _ error) {
-	for _, t := range c.Replicas {
+// Reserve takes the room of a demand in a set of nodes. If a replica does not fit, it takes nothing, and returns the reason.
+func (d *Demand) Reserve(v *store.View, nodes *nodeset.Set) (taken []Reservation, _ error) {
+	for _, t := range d.Replicas {
 		s := v.Services.Get(t.GetServiceId())
 		needs := nodeset.NewGroup(t, tasks.NetworkDrivers(t, s, v.Networks.Find), nodeset.Spread)
-		at, fits := nodes.PlaceOn(needs, c.NodeID)
+		at, fits := nodes.PlaceOn(needs, d.NodeID)
 		if fits {
 			taken = append(taken, Reservation{t, needs, at})
 			continue
 		}
-		why := nodes.ExplainOn(needs, c.NodeID).Reason()
+		why := nodes.ExplainOn(needs, d.NodeID).Reason()
 		Release(nodes, taken...)
-		return nil, records.Conflict("node %s cannot run service %s (%s)", localvolume.NodeOf(v.Nodes.Get(c.NodeID)), records.NameOf(s), why)
+		return nil, records.Conflict("node %s cannot run service %s (%s)", localvolume.NodeOf(v.Nodes.Get(d.NodeID)), records.NameOf(s), why)
 	}
 	return taken, nil
 }
