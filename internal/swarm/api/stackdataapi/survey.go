@@ -176,7 +176,7 @@ func (in *survey) copiesOf(name string) (items []volumestatus.DataItem) {
 		}
 		add(current, r.Node)
 	}
-	for _, c := range slices.Concat(r.Copies, r.Renamed) {
+	for _, c := range r.Copies {
 		add(volumestatus.DataItem{Place: cmp.Or(c.Place, name), Kind: volumestatus.OlderItem}, c.Node)
 	}
 	for _, v := range in.volumes {

@@ -133,11 +133,11 @@ func (s *storage) checkHandover(was, r *localvolume.Record) {
 	hasFormer := func(c localvolume.Copy) bool {
 		return s.copyOn(c.Node.ID, cmp.Or(c.Place, r.Name)).data.includes(former)
 	}
-	if former != nil && !slices.ContainsFunc(slices.Concat(r.Copies, r.Renamed), hasFormer) {
+	if former != nil && !slices.ContainsFunc(r.Copies, hasFormer) {
 		s.rules.violation("bad import: the record of %s names no copy with %v", r.Name, former)
 	}
 	// A later move may still replace what an earlier one has left, because the copy with the former data has all of that.
-	for _, c := range r.Copies {
+	for _, c := range r.Mountable() {
 		if left := s.copyOn(c.Node.ID, r.Name).data; c.Origin == localvolume.Moved && former.includes(left) {
 			s.home(r.Name).expendable = append(s.home(r.Name).expendable, left)
 		}

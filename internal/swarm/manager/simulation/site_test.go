@@ -188,7 +188,9 @@ func (s *site) untold(view *store.View) string {
 		}
 		add(s.home(volume).node, volume, time.Time{})
 		for _, f := range records.Failovers(view) {
-			add(f.From.ID, f.Copies[volume], f.DataTime)
+			if c := records.LostCopies(view, f)[volume]; c != nil {
+				add(c.Node.ID, c.Place, f.DataTime)
+			}
 		}
 		if i := slices.IndexFunc(all, func(w *write) bool { return !found[w] }); i >= 0 {
 			return fmt.Sprintf("%s lacks %v, and no record of a failover leads to it", volume, all[i])

@@ -229,8 +229,8 @@ func (w *simulatedSwarm) startMove(r *localvolume.Record) {
 		return
 	}
 	to := w.node()
-	if len(r.Copies) > 0 && w.rng.IntN(2) == 0 {
-		to = w.nodeByID(pick(w, r.Copies...).Node.ID)
+	if len(r.Mountable()) > 0 && w.rng.IntN(2) == 0 {
+		to = w.nodeByID(pick(w, r.Mountable()...).Node.ID)
 	}
 	for tries := 0; to == nil || (tries < 3 && (to.id == r.Node.ID || !w.isUp(to))); tries++ {
 		to = w.node()

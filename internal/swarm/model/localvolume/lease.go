@@ -118,12 +118,30 @@ type Failover struct {
 	DataTime time.Time `json:"dataTime"`
 	// LastContact is that of the lease, or zero without one.
 	LastContact time.Time `json:"lastContact,omitzero"`
-	// Copies has the volumes of which From may still have such writes. Each value is the present name or path of that
-	// copy, or empty until From has returned.
-	Copies map[string]string `json:"copies,omitempty"`
-	// IsInRecords is set if Copies only repeats what the records of the volumes say. Earlier releases keep the new name of
-	// a copy only here, and drop this field.
-	IsInRecords bool `json:"isInRecords,omitempty"`
+	storedVolumes
+}
+
+// GaveUp reports whether a copy in r has the writes that the failover has lost. A copy keeps its origin and its time when it is
+// renamed, and when its machine joins again.
+func (f *Failover) GaveUp(r *Record, c Copy) bool {
+	if c.Origin != Abandoned || !c.Since.Equal(f.At) {
+		return false
+	}
+	isOnlyRead := r.Owner == "" && c.Place != ""
+	names := f.Volumes()
+	return !isOnlyRead && slices.Contains(names, Outermost(names, r.Name))
+}
+
+// LostCopy returns the copy in r that the failover has given up. It returns nil if a user has deleted or chosen that. r may be nil.
+func (f *Failover) LostCopy(r *Record) *Copy {
+	if r == nil {
+		return nil
+	}
+	// An installation enters the new name of a copy before the node has renamed it.
+	return cmp.Or(
+		r.findCopy(func(c Copy) bool { return f.GaveUp(r, c) && !c.IsRenamed }),
+		r.findCopy(func(c Copy) bool { return f.GaveUp(r, c) }),
+	)
 }
 
 // FailoverNews is how long a failover is reported even if it has left no writes behind.

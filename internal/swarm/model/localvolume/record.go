@@ -46,11 +46,8 @@ type Record struct {
 	// Stack is the stack of Owner, if it has one. Target is Mount.Target of Owner.
 	Stack  string `json:"stack,omitempty"`
 	Target string `json:"target,omitempty"`
-	// Copies are the copies on other nodes that are not current. In the state Ambiguous, one of them may be.
+	// Copies are all copies that are not current. In the state Ambiguous, one of them may be.
 	Copies []Copy `json:"copies,omitempty"`
-	// Renamed are the older copies that an installation has given another name, on any node. They have a list of their
-	// own, because earlier releases take each entry of Copies for a volume with the record's name.
-	Renamed []Copy `json:"renamed,omitempty"`
 	// Candidates are the IDs of the nodes on which a task may start, in the states without a home. In the state
 	// New, it is empty if any node will do.
 	Candidates []string `json:"candidates,omitempty"`
@@ -109,6 +106,9 @@ type Copy struct {
 	// Place is the volume or the path that has the copy on Node. It is empty until Node has confirmed the copy.
 	Place  string     `json:"place,omitempty"`
 	Origin CopyOrigin `json:"origin"`
+	// IsRenamed is set if an installation has set the copy aside under another name. No task mounts it then, and Node may be
+	// the home.
+	IsRenamed bool `json:"-"`
 	// Service is the name of the service that uses a Separate copy.
 	Service string    `json:"service,omitempty"`
 	Since   time.Time `json:"since,omitzero"`
@@ -148,12 +148,20 @@ const (
 	Separate CopyOrigin = "separate"
 )
 
-// CopyOn returns the copy on a node, or nil. r may be nil.
+// Mountable returns the copies that have the volume's name, so that a task on their node would get them.
+func (r *Record) Mountable() []Copy {
+	return slices.DeleteFunc(slices.Clone(r.Copies), func(c Copy) bool { return c.IsRenamed })
+}
+
+// isMountableOn reports whether a task on a node would get this copy.
+func (c Copy) isMountableOn(nodeID string) bool { return c.Node.ID == nodeID && !c.IsRenamed }
+
+// CopyOn returns the mountable copy on a node, or nil. r may be nil.
 func (r *Record) CopyOn(nodeID string) *Copy {
 	if r == nil {
 		return nil
 	}
-	return r.findCopy(func(c Copy) bool { return c.Node.ID == nodeID })
+	return r.findCopy(func(c Copy) bool { return c.isMountableOn(nodeID) })
 }
 
 // KnowsDataOn reports whether a node has the current or an older copy of the data. r may be nil.
@@ -166,7 +174,7 @@ func (r *Record) KnowsDataOn(nodeID string) bool {
 
 // SeparateCopy returns the Separate copy of a service, or nil.
 func (r *Record) SeparateCopy(service string) *Copy {
-	return r.findCopy(func(c Copy) bool { return c.Origin == Separate && c.Service == service })
+	return r.findCopy(func(c Copy) bool { return c.Origin == Separate && c.Service == service && !c.IsRenamed })
 }
 
 // NeverHadHome reports whether the record only repeats what the nodes have answered.
@@ -188,40 +196,33 @@ func (r *Record) findCopy(matches func(Copy) bool) *Copy {
 // maxCopies limits the size of a record. Beyond it, the oldest entries are dropped.
 const maxCopies = 1000
 
-// AddCopy adds a copy, or replaces the one on the same node. A Separate copy has an entry for each of its
-// services.
+// AddCopy adds a copy. A mountable one replaces the one on the same node, but a Separate copy has an entry for each of its
+// services. A renamed one is skipped if the record has its place.
 func (r *Record) AddCopy(c Copy) {
-	r.Copies = slices.DeleteFunc(r.Copies, func(old Copy) bool {
-		otherService := old.Origin == Separate && c.Origin == Separate && old.Service != c.Service
-		return old.Node.ID == c.Node.ID && !otherService
-	})
+	if !c.IsRenamed {
+		r.Copies = slices.DeleteFunc(r.Copies, func(old Copy) bool {
+			otherService := old.Origin == Separate && c.Origin == Separate && old.Service != c.Service
+			return old.isMountableOn(c.Node.ID) && !otherService
+		})
+	} else if slices.ContainsFunc(r.Copies, c.HasSamePlace) {
+		return
+	}
 	r.Copies = append(r.Copies, c)
-	r.Copies = r.Copies[max(0, len(r.Copies)-maxCopies):]
-}
-
-// AddRenamed adds a copy to Renamed, unless that has its place.
-func (r *Record) AddRenamed(c Copy) {
-	isSame := func(known Copy) bool { return known.Node.ID == c.Node.ID && known.Place == c.Place }
-	if !slices.ContainsFunc(r.Renamed, isSame) {
-		r.Renamed = append(r.Renamed, c)
-		r.Renamed = r.Renamed[max(0, len(r.Renamed)-maxCopies):]
+	if len(r.Copies) > maxCopies {
+		// The mountable copies keep tasks from outdated data, so a renamed one goes first.
+		oldest := max(0, slices.IndexFunc(r.Copies, func(c Copy) bool { return c.IsRenamed }))
+		r.Copies = slices.Delete(r.Copies, oldest, oldest+1)
 	}
 }
 
-// GivenUpAt returns the copy that has stopped being current at some time, or nil. r may be nil.
-func (r *Record) GivenUpAt(at time.Time) *Copy {
-	if r == nil {
-		return nil
-	}
-	matches := func(c Copy) bool { return c.Since.Equal(at) }
-	// An installation enters the new name of a copy before the node has renamed it.
-	if c := r.findCopy(matches); c != nil {
-		return c
-	}
-	if i := slices.IndexFunc(r.Renamed, matches); i >= 0 {
-		return &r.Renamed[i]
-	}
-	return nil
+// HasSamePlace reports whether two copies have the same node and name.
+func (c Copy) HasSamePlace(other Copy) bool {
+	return c.Node.ID == other.Node.ID && c.Place == other.Place
+}
+
+// RemoveCopyOn removes the entries of the mountable copy on a node.
+func (r *Record) RemoveCopyOn(nodeID string) {
+	r.Copies = slices.DeleteFunc(r.Copies, func(c Copy) bool { return c.isMountableOn(nodeID) })
 }
 
 // MarkWritten records that a container may write to the copy on a node, so that a move must no longer replace
@@ -246,7 +247,7 @@ func (r *Record) AddFound(on Node, now time.Time) {
 func (r *Record) reset(state State) {
 	*r = Record{
 		Name: r.Name, State: state, Owner: r.Owner, Stack: r.Stack, Target: r.Target,
-		Copies: r.Copies, Renamed: r.Renamed, Move: r.Move, LastMove: r.LastMove, StartsEmpty: r.StartsEmpty,
+		Copies: r.Copies, Move: r.Move, LastMove: r.LastMove, StartsEmpty: r.StartsEmpty,
 	}
 }
 
@@ -267,7 +268,7 @@ func (r *Record) OwnerText() string {
 // Place makes a node the home. The caller decides what becomes of the previous one.
 func (r *Record) Place(on Node, created bool) {
 	r.reset(Placed)
-	r.Copies = slices.DeleteFunc(r.Copies, func(c Copy) bool { return c.Node.ID == on.ID })
+	r.RemoveCopyOn(on.ID)
 	r.Node, r.Created, r.StartsEmpty = on, created, r.StartsEmpty && !created
 }
 
@@ -332,8 +333,9 @@ func Decode(r *swarmv1.Resource) *Record {
 	if !IsRecord(r) {
 		return nil
 	}
-	record := new(Record)
-	err := json.Unmarshal(r.GetPayload().GetValue(), record)
+	var stored storedRecord
+	err := json.Unmarshal(r.GetPayload().GetValue(), &stored)
+	record := stored.join()
 	if err != nil || record.Name == "" {
 		name := strings.TrimPrefix(r.GetAnnotations().GetName(), Kind+"/")
 		return &Record{Name: strings.ReplaceAll(name, "^", ""), State: Ambiguous}
@@ -344,7 +346,7 @@ func Decode(r *swarmv1.Resource) *Record {
 
 // Encode returns the payload of the record's resource.
 func (r *Record) Encode() []byte {
-	data, err := json.Marshal(r)
+	data, err := json.Marshal(split(r))
 	if err != nil {
 		panic(fmt.Sprintf("encode the record of volume %s: %v", r.Name, err)) // it has no type that can fail
 	}

@@ -68,12 +68,25 @@ type Copy struct {
 	// Origin and Since say why and since when one of Volume.Copies is not current.
 	Origin localvolume.CopyOrigin `json:",omitempty"`
 	Since  time.Time              `json:",omitzero"`
+	// HasLostWrites is set if the copy was current until a failover, and may have writes that exist nowhere else.
+	HasLostWrites bool `json:",omitempty"`
 	// Size is the disk space in bytes. It is nil if it was not asked for, or the node did not answer in time.
 	Size *int64 `json:",omitempty"`
 	// Services have tasks on the node that mount the volume.
 	Services []string `json:",omitempty"`
 	// Containers run on the node, mount the volume, and are not tasks.
 	Containers []string `json:",omitempty"`
+}
+
+// LostWrites follows "the copy" wherever a copy with Copy.HasLostWrites appears.
+const LostWrites = "has the writes that a failover lost"
+
+// Caution returns LostWrites if that is true of the copy, or else "". c may be nil.
+func (c *Copy) Caution() string {
+	if c == nil || !c.HasLostWrites {
+		return ""
+	}
+	return LostWrites
 }
 
 // Node is a present or former node of the swarm.

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,21 +18,13 @@ import (
 // returned.
 func failoverFindings(v *store.View, now time.Time) (faults, notes []finding.Finding) {
 	for _, f := range records.Failovers(v) {
+		copies := records.LostCopies(v, f)
 		if f.IsAutomatic && now.Sub(f.At) < localvolume.FailoverNews {
-			notes = append(notes, failoverEvent(f))
+			notes = append(notes, failoverEvent(f, len(copies) > 0))
 		}
-		maps.DeleteFunc(f.Copies, func(name, place string) bool {
-			isHomeAgain := cmp.Or(records.Get(v, name), &localvolume.Record{}).Node.ID == f.From.ID
-			return place == "" || (isHomeAgain && localvolume.OlderSince(place).IsZero()) // the record lacks its new name
-		})
-		places := slices.Sorted(maps.Values(f.Copies))
-		if len(places) > 0 && v.Nodes.Get(f.From.ID) != nil {
-			faults = append(faults, finding.Finding{
-				Check: finding.Volume, Subject: "writes before failover " + f.ID, Remedy: keptWritesRemedy(f, places), DeletesData: true,
-				Cause: fmt.Sprintf("Node %s has the copy of %s that a failover has given up. Any writes there from after %s are missing from the current data: %s.",
-					f.From, f.Owner, utc(f.DataTime), words.List(places)),
-				Scope: finding.Scope{Kind: finding.InStore, Node: memberOf(v.Nodes.Get(f.From.ID)).Hostname},
-			})
+		maps.DeleteFunc(copies, func(_ string, c *localvolume.Copy) bool { return c.Place == "" || v.Nodes.Get(c.Node.ID) == nil })
+		if len(copies) > 0 {
+			faults = append(faults, lostWritesFault(v, f, copies))
 		}
 	}
 	cleanFindings(faults)
@@ -42,7 +33,7 @@ func failoverFindings(v *store.View, now time.Time) (faults, notes []finding.Fin
 }
 
 // failoverEvent returns the note about an automatic failover.
-func failoverEvent(f *localvolume.Failover) finding.Finding {
+func failoverEvent(f *localvolume.Failover, hasCopies bool) finding.Finding {
 	why := fmt.Sprintf("%s after node %s was lost", f.At.Sub(f.LastContact).Round(time.Second), f.From)
 	switch f.Cause {
 	case localvolume.BrokenDisk:
@@ -58,7 +49,7 @@ func failoverEvent(f *localvolume.Failover) finding.Finding {
 		Cause:  fmt.Sprintf("The %s has switched to its standby on %s, %s. ", f.Owner, f.To, why),
 		Remedy: fmt.Sprintf("Those writes were left on %s. While it is up and has them, skep doctor says how to save them.", f.From),
 	}
-	if len(f.Copies) == 0 {
+	if !hasCopies {
 		event.Remedy = fmt.Sprintf("There is nothing to do: the copy on %s has been removed or chosen since.", f.From)
 	}
 	if f.IsLossless {
@@ -82,17 +73,20 @@ func leaseOutages(v *store.View, members []Member) (sentences []string) {
 	return sentences
 }
 
-func keptWritesRemedy(f *localvolume.Failover, places []string) string {
-	node := f.From
-	// An archive with the name of a bound volume, and not of its directory, can be imported again.
-	var exported []string
-	for name, place := range f.Copies {
-		if localvolume.OlderSince(place).IsZero() {
-			place = name
+// lostWritesFault returns the fault about the copies with a failover's lost writes, which are by volume.
+func lostWritesFault(v *store.View, f *localvolume.Failover, copies map[string]*localvolume.Copy) finding.Finding {
+	var node localvolume.Node
+	var places, exported []string
+	for _, name := range slices.Sorted(maps.Keys(copies)) {
+		c := copies[name]
+		node = c.Node
+		places = append(places, c.Place)
+		// An archive with the name of a bound volume, and not of its directory, can be imported again.
+		if c.IsRenamed {
+			name = c.Place
 		}
-		exported = append(exported, place)
+		exported = append(exported, name)
 	}
-	slices.Sort(exported)
 	var names, paths, removals []string
 	for _, place := range places {
 		if localvolume.IsDirectory(place) {
@@ -107,8 +101,14 @@ func keptWritesRemedy(f *localvolume.Failover, places []string) string {
 	if len(paths) > 0 {
 		removals = append(removals, fmt.Sprintf("delete or move %s on %s", words.List(paths), node))
 	}
-	return fmt.Sprintf("If you need them, save the copy with skep volume export --node %s -o older-%.6s.tar %s. Then %s.",
-		node, f.ID, strings.Join(exported, " "), strings.Join(removals, ", and "))
+	return finding.Finding{
+		Check: finding.Volume, Subject: "writes before failover " + f.ID, DeletesData: true,
+		Cause: fmt.Sprintf("Node %s has the copy of %s that a failover has given up. Any writes there from after %s are missing from the current data: %s.",
+			node, f.Owner, utc(f.DataTime), words.List(places)),
+		Remedy: fmt.Sprintf("If you need them, save the copy with skep volume export --node %s -o older-%.6s.tar %s. Then %s.",
+			node, f.ID, strings.Join(exported, " "), strings.Join(removals, ", and ")),
+		Scope: finding.Scope{Kind: finding.InStore, Node: memberOf(v.Nodes.Get(node.ID)).Hostname},
+	}
 }
 
 func utc(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }

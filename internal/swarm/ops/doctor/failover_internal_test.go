@@ -17,8 +17,8 @@ func TestFailover_isNewsForADayAndItsOldCopyAFaultUntilItIsGone(t *testing.T) {
 	f := localvolume.Failover{
 		ID: "f", Owner: "stack shop", From: localvolume.Node{ID: "n1"}, To: localvolume.Node{ID: "n2"}, IsAutomatic: true,
 		DataTime: copied, LastContact: copied.Add(40 * time.Second), At: copied.Add(95 * time.Second),
-		Copies: map[string]string{"db": "db", "/srv/up": "/srv/up", "unseen": "", "/back": "/back"},
 	}
+	f.SetVolumes([]string{"db", "/srv/up", "unseen", "/back"})
 	s := storetest.New(t)
 	err := s.Update(t.Context(), func(tx *store.Tx) error {
 		back := &localvolume.Record{Name: "/back", State: localvolume.Placed, Node: f.From}
@@ -27,6 +27,13 @@ func TestFailover_isNewsForADayAndItsOldCopyAFaultUntilItIsGone(t *testing.T) {
 		}
 		if err := records.Put(tx, back); err != nil {
 			return err
+		}
+		for name, place := range map[string]string{"db": "db", "/srv/up": "/srv/up", "unseen": ""} {
+			r := &localvolume.Record{Name: name, Owner: "shop_db", Stack: "shop", State: localvolume.Placed, Node: f.To}
+			r.AddCopy(localvolume.Copy{Node: f.From, Place: place, Origin: localvolume.Abandoned, Since: f.At})
+			if err := records.Put(tx, r); err != nil {
+				return err
+			}
 		}
 		return records.PutJSON(tx, localvolume.FailoverKind, f.ID, f)
 	})

@@ -36,11 +36,6 @@ type leftovers struct {
 // itself, and those of failovers, which are faults.
 func findLeftovers(v *store.View) []*leftovers {
 	handled := map[[2]string]bool{} // by the ID of the node, and the place
-	for _, f := range records.Failovers(v) {
-		for _, place := range f.Copies {
-			handled[[2]string{f.From.ID, place}] = true
-		}
-	}
 	for _, p := range datagroup.Protections(v) {
 		for _, c := range p.LeftCopies() {
 			handled[[2]string{c.Node.ID, c.Place}] = true
@@ -52,9 +47,10 @@ func findLeftovers(v *store.View) []*leftovers {
 		if r.State != localvolume.Placed || r.Move != nil || r.Owner == "" || tasks.NodeDown(v.Nodes.Get(r.Node.ID)) {
 			continue
 		}
-		for _, c := range slices.Concat(r.Copies, r.Renamed) {
-			isInUse := c.Origin == localvolume.Separate || localvolume.OlderSince(c.Place).IsZero() && len(records.Occupants(v, c.Node.ID, r.Name)) > 0
-			if c.Place == "" || isInUse || handled[[2]string{c.Node.ID, c.Place}] || tasks.NodeDown(v.Nodes.Get(c.Node.ID)) {
+		for _, c := range r.Copies {
+			isInUse := c.Origin == localvolume.Separate || !c.IsRenamed && len(records.Occupants(v, c.Node.ID, r.Name)) > 0
+			isHandled := handled[[2]string{c.Node.ID, c.Place}] || records.HasLostWrites(v, r, &c)
+			if c.Place == "" || isInUse || isHandled || tasks.NodeDown(v.Nodes.Get(c.Node.ID)) {
 				continue
 			}
 			byNode[c.Node.ID] = cmp.Or(byNode[c.Node.ID], &leftovers{node: c.Node, size: -1})

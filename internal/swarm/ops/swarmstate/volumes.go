@@ -44,7 +44,7 @@ func (s *State) Volume(name string) *state.VolumeRecord {
 	if r.Move != nil {
 		out.TargetID, out.TargetName = r.Move.To.ID, r.Move.To.String()
 	}
-	for _, c := range r.Copies {
+	for _, c := range r.Mountable() {
 		out.Copies[records.Successor(v, c.Node.ID)] = state.VolumeCopy{NodeName: c.Node.String()}
 	}
 	return out

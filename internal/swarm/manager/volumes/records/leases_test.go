@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
 // storeVersion1 returns a store with the one resource of a kind in testdata/version1, and that resource's payload. Those
@@ -69,7 +70,10 @@ func TestLeases_readsVersion1(t *testing.T) {
 func TestFailovers_readsVersion1(t *testing.T) {
 	view, payload := storeVersion1(t, "skep.failed-over", "failover")
 	wantSameJSON(t, records.Failovers(view), payload)
-	if got := tasksite.LeasesFor(view, "home"); len(got.GetWitnessed()) != 1 {
-		t.Errorf("the former home is told %v, and would start tasks without asking", got)
+	f := records.Failovers(view)[0]
+	r := &localvolume.Record{Name: "shop_data", Owner: "shop_db", State: localvolume.Placed, Node: f.From}
+	r.GiveUp(f.At)
+	if !records.HasLostWrites(view, r, r.CopyOn("home")) {
+		t.Errorf("the copy on the former home is not that of %+v", f)
 	}
 }

@@ -133,16 +133,18 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 		v.Ways = advice.WaysOut(c.view, nil, r)
 	}
 	for i, recorded := range r.Copies {
-		if r.CopyOn(recorded.Node.ID) != &r.Copies[i] {
-			continue // a separate copy has an entry for each of its services
-		}
 		other := copyOn(recorded.Node)
+		switch {
+		case recorded.IsRenamed:
+			other = &volumestatus.Copy{Node: other.Node}
+			v.Renamed = append(v.Renamed, other)
+		case r.CopyOn(recorded.Node.ID) == &r.Copies[i]: // a separate copy has an entry for each of its services
+			v.Copies = append(v.Copies, other)
+		}
 		other.Place = recorded.Place
-		other.Origin, other.Since = recorded.Origin, recorded.Since
-		v.Copies = append(v.Copies, other)
-	}
-	for _, older := range r.Renamed {
-		v.Renamed = append(v.Renamed, &volumestatus.Copy{Node: c.node(older.Node), Place: older.Place, Origin: older.Origin, Since: older.Since})
+		other.Origin = recorded.Origin
+		other.Since = recorded.Since
+		other.HasLostWrites = records.HasLostWrites(c.view, r, &recorded)
 	}
 	for _, id := range holders {
 		if id != r.Node.ID && r.CopyOn(id) == nil {

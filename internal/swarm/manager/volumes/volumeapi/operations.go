@@ -64,10 +64,9 @@ func (s *Server) FailOver(ctx context.Context, req *skepv1.FailOverRequest) (*sk
 // newOlderCopies returns the places of the older copies that some volumes have got between two views.
 func newOlderCopies(before, after *store.View, names []string) (places []string) {
 	for _, name := range names {
-		known := records.GetOrNew(before, name).Renamed
-		for _, c := range records.GetOrNew(after, name).Renamed {
-			isSame := func(other localvolume.Copy) bool { return other.Node.ID == c.Node.ID && other.Place == c.Place }
-			if !slices.ContainsFunc(known, isSame) {
+		known := records.GetOrNew(before, name).Copies
+		for _, c := range records.GetOrNew(after, name).Copies {
+			if c.IsRenamed && !slices.ContainsFunc(known, c.HasSamePlace) {
 				places = append(places, c.Place)
 			}
 		}

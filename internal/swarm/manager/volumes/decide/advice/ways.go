@@ -246,7 +246,7 @@ func (a *advice) offerSnapshot() {
 // offerOlderCopy offers the node with the latest recorded copies of all the data. An untracked volume of the same name
 // is no copy: an engine creates an empty one for any container that names it.
 func (a *advice) offerOlderCopy() {
-	for _, c := range slices.Backward(a.volumes[0].Copies) {
+	for _, c := range slices.Backward(a.volumes[0].Mountable()) {
 		var arguments []string
 		for _, r := range a.volumes {
 			if there := r.CopyOn(c.Node.ID); there != nil && there.Origin != localvolume.Separate && !there.Requested {

@@ -90,7 +90,7 @@ func (p *Protection) Interim(next *localvolume.Standby) *localvolume.Standby {
 // betterFormerHome returns a standby on a node that the data has moved away from, if that node would have fewer homes after
 // a failover than the present node of the standby. After a reboot, it has none, and needs only the changes.
 func (p *Protection) betterFormerHome(present *swarmv1.Node, now time.Time) *localvolume.Standby {
-	for _, left := range p.Records[0].Copies {
+	for _, left := range p.Records[0].Mountable() {
 		n := p.view.Nodes.Get(left.Node.ID)
 		if left.Origin != localvolume.Moved || left.Declined || n == present || p.checkReceiver(n) != nil {
 			continue

@@ -85,7 +85,8 @@ func Removed(tx *store.Tx, volume string, nodeIDs []string, everywhere bool) (en
 		return false, nil
 	}
 	r.Copies = slices.DeleteFunc(r.Copies, func(c localvolume.Copy) bool {
-		return slices.Contains(nodeIDs, c.Node.ID) || (everywhere && tx.Nodes.Get(c.Node.ID) == nil)
+		isGone := slices.Contains(nodeIDs, c.Node.ID) || (everywhere && tx.Nodes.Get(c.Node.ID) == nil)
+		return isGone && !c.IsRenamed
 	})
 	if r.State == localvolume.Placed && slices.Contains(nodeIDs, r.Node.ID) {
 		if err := records.RetokenStandbys(tx, r, ""); err != nil {
@@ -97,14 +98,15 @@ func Removed(tx *store.Tx, volume string, nodeIDs []string, everywhere bool) (en
 		r.Unplace()
 	}
 	unplaced := r.State == localvolume.GivenUp || r.State == localvolume.Ambiguous
-	if unplaced && len(r.Copies) == 0 {
+	left := r.Mountable()
+	if unplaced && len(left) == 0 {
 		if err := records.ForgetAnonymous(tx, r); err != nil {
 			return false, err
 		}
 		return true, records.Delete(tx, volume)
 	}
-	if r.State == localvolume.Ambiguous && len(r.Copies) == 1 && r.Copies[0].Origin == localvolume.Found {
-		r.Place(r.Copies[0].Node, true)
+	if r.State == localvolume.Ambiguous && len(left) == 1 && left[0].Origin == localvolume.Found {
+		r.Place(left[0].Node, true)
 		r.Unverified = true
 	}
 	return false, records.Put(tx, r)

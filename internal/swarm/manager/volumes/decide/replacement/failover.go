@@ -133,18 +133,21 @@ func markManual(tx *store.Tx, op *records.Operation) error {
 	return nil
 }
 
-// commitFailover makes the node of a standby the home of its volumes, and records what that gives up.
+// commitFailover makes the node of a standby the home of its volumes, and records what that gives up. It removes
+// the earlier failovers that have nothing more to report.
 func commitFailover(tx *store.Tx, op *records.Operation, result Result, now time.Time) error {
 	event := &localvolume.Failover{
 		ID: op.ID, To: op.To, At: now, IsAutomatic: op.Automatic, Cause: op.Cause, IsLossless: result.IsLossless,
-		DataTime: result.Time, Copies: map[string]string{}, IsInRecords: true,
+		DataTime: result.Time,
+	}
+	commit := commitMove
+	if !result.IsLossless {
+		commit = giveUpHome
+		event.SetVolumes(records.NamesOf(op.Outermost()))
 	}
 	for _, r := range op.Records {
 		event.From = cmp.Or(event.From, r.Node)
 		event.Owner = cmp.Or(event.Owner, r.OwnerText())
-		if localvolume.Outermost(op.Names(), r.Name) == r.Name && !result.IsLossless {
-			event.Copies[r.Name] = ""
-		}
 		// The lease ends in this transaction. Otherwise a returning home could hold it again for a moment.
 		if l := records.LeaseOf(tx.View, r.Name); l != nil {
 			event.LastContact = l.LastContact
@@ -153,12 +156,15 @@ func commitFailover(tx *store.Tx, op *records.Operation, result Result, now time
 			}
 		}
 	}
-	commit := giveUpHome
-	if result.IsLossless {
-		commit = commitMove
-	}
 	if err := commit(tx, op, result, now); err != nil {
 		return err
+	}
+	for _, f := range records.Failovers(tx.View) {
+		if now.Sub(f.At) > localvolume.FailoverNews && len(records.LostCopies(tx.View, f)) == 0 {
+			if err := records.DeleteJSON(tx, localvolume.FailoverKind, f.ID); err != nil {
+				return err
+			}
+		}
 	}
 	return records.PutJSON(tx, localvolume.FailoverKind, event.ID, event)
 }
@@ -208,7 +214,7 @@ func repeatUndoneJobs(tx *store.Tx, op *records.Operation, now time.Time) error 
 // went into the standby, so the failover has not given them up. before is the record without the failover.
 func keepMovedCopies(tx *store.Tx, before *localvolume.Record, round time.Time) error {
 	r := records.Get(tx.View, before.Name)
-	for _, old := range before.Copies {
+	for _, old := range before.Mountable() {
 		if c := r.CopyOn(old.Node.ID); c != nil && old.Origin == localvolume.Moved && old.Since.Before(round) {
 			c.Origin = localvolume.Moved
 		}

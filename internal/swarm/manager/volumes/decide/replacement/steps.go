@@ -183,7 +183,12 @@ func addOlderCopies(tx *store.Tx, op *records.Operation, older map[string]string
 		if older[r.Name] == "" {
 			continue
 		}
-		r.AddRenamed(localvolume.Copy{Node: r.Move.To, Place: older[r.Name], Origin: localvolume.Replaced, Since: now})
+		renamed := localvolume.Copy{Node: r.Move.To, Place: older[r.Name], IsRenamed: true, Origin: localvolume.Replaced, Since: now}
+		if former := r.CopyOn(r.Move.To.ID); records.HasLostWrites(tx.View, r, former) {
+			renamed.Origin = former.Origin
+			renamed.Since = former.Since
+		}
+		r.AddCopy(renamed)
 		if err := records.Put(tx, r); err != nil {
 			return err
 		}

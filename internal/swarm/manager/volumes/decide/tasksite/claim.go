@@ -75,8 +75,7 @@ func hasMoved(v *store.View, r *localvolume.Record) bool {
 		return true
 	}
 	return slices.ContainsFunc(records.Failovers(v), func(f *localvolume.Failover) bool {
-		_, wasGivenUp := f.Copies[r.Name]
-		return wasGivenUp && f.To.ID == r.Node.ID
+		return f.LostCopy(r) != nil && f.To.ID == r.Node.ID
 	})
 }
 

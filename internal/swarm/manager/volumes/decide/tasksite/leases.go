@@ -48,7 +48,8 @@ func LeasesFor(v *store.View, nodeID string) *skepv1.LeasesResponse {
 	}
 	// A node without leases starts tasks unasked. A former home must not: it may still have one from before the failover.
 	for _, f := range records.Failovers(v) {
-		if f.From.ID == nodeID && len(f.Copies) > 0 {
+		isHere := func(c *localvolume.Copy) bool { return c.Node.ID == nodeID }
+		if slices.ContainsFunc(slices.Collect(maps.Values(records.LostCopies(v, f))), isHere) {
 			answer.Witnessed = append(answer.Witnessed, &skepv1.Lease{Id: f.ID, PeerId: f.To.ID, Valid: false})
 		}
 	}

@@ -186,7 +186,7 @@ func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, s
 		s.restrict(r)
 	default:
 		var nodes []localvolume.Node
-		for _, c := range r.Copies {
+		for _, c := range r.Mountable() {
 			nodes = append(nodes, c.Node)
 		}
 		s.wait(r, "which has data on %s; %s", nodeList(nodes), advice.WaysOut(v, nil, r))

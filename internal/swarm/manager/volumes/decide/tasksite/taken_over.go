@@ -1,7 +1,6 @@
 package tasksite
 
 import (
-	"maps"
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -27,8 +26,7 @@ func hasTakenOver(v *store.View, t *swarmv1.Task, volume string) bool {
 		return false
 	}
 	return slices.ContainsFunc(records.Failovers(v), func(f *localvolume.Failover) bool {
-		_, hasVolume := f.Copies[localvolume.Outermost(slices.Collect(maps.Keys(f.Copies)), volume)]
 		isFromTask := f.From.ID == t.GetNodeId() && !t.GetMeta().GetCreatedAt().AsTime().After(f.At)
-		return f.IsAutomatic && hasVolume && isFromTask
+		return f.IsAutomatic && isFromTask && f.LostCopy(r) != nil
 	})
 }

@@ -1,5 +1,5 @@
 // Package failovercontroller maintains the leases of the label skep.failover, and starts a failover when a
-// lease has expired, or its home cannot serve. It also keeps the records of failovers current. It runs only on the leader.
+// lease has expired, or its home cannot serve. It runs only on the leader.
 //
 // docs/design/failover.md has the rules and their argument.
 package failovercontroller
@@ -84,7 +84,9 @@ func (c Controller) Run(ctx context.Context) error {
 	c.began = time.Now()
 	c.stored = wake.New()
 	c.Asked.ForgetBefore(c.began)
-	goroutines.Go(func() { panics.Loop(ctx, "follow the copies of failovers", c.followCopies) })
+	if err := c.Store.Update(ctx, migrateFailovers); err != nil && ctx.Err() == nil {
+		return err
+	}
 	running := map[stage]context.CancelFunc{}
 	absences := absences{}
 	var planned *store.View

@@ -8,18 +8,26 @@ import (
 
 // This file migrates the failovers that versions before 0.5.0 have stored.
 
-// addToRecords gives the records the renamed copies that an earlier release has kept only in a failover.
-func addToRecords(tx *store.Tx, f *localvolume.Failover) error {
-	for name, place := range f.Copies {
-		r := records.Get(tx.View, name)
-		if r == nil || localvolume.OlderSince(place).IsZero() {
+// migrateFailovers gives the records the renamed copies that an earlier release has kept only in a failover.
+func migrateFailovers(tx *store.Tx) error {
+	for _, f := range records.Failovers(tx.View) {
+		if f.IsInRecords {
 			continue
 		}
-		r.AddRenamed(localvolume.Copy{Node: f.From, Place: place, Origin: localvolume.Abandoned, Since: f.At})
-		if err := records.Put(tx, r); err != nil {
+		for name, place := range f.Places {
+			r := records.Get(tx.View, name)
+			if r == nil || localvolume.OlderSince(place).IsZero() {
+				continue
+			}
+			r.AddCopy(localvolume.Copy{Node: f.From, Place: place, IsRenamed: true, Origin: localvolume.Abandoned, Since: f.At})
+			if err := records.Put(tx, r); err != nil {
+				return err
+			}
+		}
+		f.IsInRecords = true
+		if err := records.PutJSON(tx, localvolume.FailoverKind, f.ID, f); err != nil {
 			return err
 		}
 	}
-	f.IsInRecords = true
 	return nil
 }

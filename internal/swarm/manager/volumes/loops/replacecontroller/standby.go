@@ -186,7 +186,7 @@ func (s *standbySource) note(r *localvolume.Record) {
 	if base := cmp.Or(usage.OlderBase, usage.Path); base != "" {
 		place = localvolume.OlderPath(base, since)
 	}
-	r.AddRenamed(localvolume.Copy{Node: s.To, Place: place, Origin: r.CopyOn(s.To.ID).Origin, Since: since})
+	r.AddCopy(localvolume.Copy{Node: s.To, Place: place, IsRenamed: true, Origin: r.CopyOn(s.To.ID).Origin, Since: since})
 }
 
 func (s *standbySource) install(ctx context.Context) error {

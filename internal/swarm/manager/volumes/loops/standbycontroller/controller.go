@@ -302,7 +302,9 @@ func recordSetAside(tx *store.Tx, s step, installed localvolume.Installed) error
 		if r == nil || installed.Older[name] == "" {
 			continue
 		}
-		r.AddRenamed(localvolume.Copy{Node: s.standby.Node, Place: installed.Older[name], Origin: localvolume.OfStandby, Since: installed.Time})
+		r.AddCopy(localvolume.Copy{
+			Node: s.standby.Node, Place: installed.Older[name], IsRenamed: true, Origin: localvolume.OfStandby, Since: installed.Time,
+		})
 		if err := records.Put(tx, r); err != nil {
 			return err
 		}

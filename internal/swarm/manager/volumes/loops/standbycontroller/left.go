@@ -3,7 +3,6 @@ package standbycontroller
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
@@ -32,7 +31,7 @@ func (c Controller) removeLeft(ctx context.Context, left datagroup.LeftCopy) err
 	}
 	return c.changeLeft(ctx, left, func(r *localvolume.Record, stored *localvolume.Copy) {
 		if isGone {
-			r.Copies = slices.DeleteFunc(r.Copies, func(other localvolume.Copy) bool { return other.Node.ID == left.Node.ID })
+			r.RemoveCopyOn(left.Node.ID)
 			return
 		}
 		stored.Removing = false

@@ -39,12 +39,12 @@ func (v *volume) describeInputs(r *localvolume.Record) string {
 	}
 	if r != nil { // isFormerPath depends on other records too
 		text = fmt.Appendln(text, v.isFormerPath(r))
-		for _, c := range r.Renamed {
+		for _, c := range r.Copies {
 			known := v.inventories[c.Node.ID]
 			text = fmt.Appendln(text, known.Answers, known.Volumes[c.Place])
 		}
 	}
-	isSettled := r != nil && r.Node.ID != "" && !r.Unverified && len(r.Copies) == 0
+	isSettled := r != nil && r.Node.ID != "" && !r.Unverified && len(r.Mountable()) == 0
 	for n := range v.view.Nodes.All() {
 		if !isSettled || n.GetId() == r.Node.ID || n.GetDescription().GetHostname() == r.Node.Hostname {
 			known := v.inventories[n.GetId()]

@@ -130,14 +130,13 @@ func (c *Controller) findDue(
 	last := maps.Clone(checks)
 	clear(checks)
 	failed := new(sync.Map)
-	failovers := records.Failovers(view)
 	for _, name := range slices.Sorted(maps.Keys(volumes)) {
 		if r := volumes[name]; r != nil && r.Move != nil {
 			continue
 		}
 		v := &volume{
 			name: name, users: users[name], view: view, settings: c.cfg.Settings, now: time.Now(),
-			engines: c.cfg.Engines, inventories: inventories, timedOut: failed, failovers: failovers,
+			engines: c.cfg.Engines, inventories: inventories, timedOut: failed,
 		}
 		err := panics.Try(ctx, workOn(name), func(context.Context) error {
 			v.inputs = v.describeInputs(volumes[name])
@@ -186,7 +185,7 @@ func (c *Controller) reconcileAll(ctx context.Context, view *store.View, due []*
 			changes = append(changes, change{v.name, old, next})
 		case v.incomplete.Load(), v.hasWaitingTask(): // no event says that a disk was mounted
 			checks[v.name] = check{v.inputs, time.Now().Add(recheckInterval)}
-		case records.IsFilledByMachine(v.users), v.hasCopyOfFailover(next),
+		case records.IsFilledByMachine(v.users), v.hasPathWithLostWrites(next),
 			next != nil && next.State == localvolume.Missing, // its standby waits for the disk, even if no task does
 			next != nil && next.NeverHadHome():               // moves depend on its Candidates
 			checks[v.name] = check{v.inputs, time.Now().Add(refillInterval)}

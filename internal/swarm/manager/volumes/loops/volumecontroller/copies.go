@@ -17,7 +17,10 @@ func (v *volume) updateCopies(ctx context.Context, r *localvolume.Record) {
 	for _, c := range copies {
 		c.Node = v.presentNode(c.Node)
 		id := c.Node.ID
-		if id == r.Node.ID {
+		if c.IsRenamed && !v.isGone(ctx, c) {
+			r.AddCopy(c)
+		}
+		if c.IsRenamed || id == r.Node.ID {
 			continue
 		}
 		isRetired := v.retire(ctx, &c)
@@ -50,7 +53,7 @@ func (v *volume) retire(ctx context.Context, c *localvolume.Copy) bool {
 	return !c.Requested && c.Token == ""
 }
 
-// presentNode returns the node that the machine of a recorded node has now.
+// presentNode returns the current node of a machine that has joined again or was taken over, or else the recorded one.
 func (v *volume) presentNode(recorded localvolume.Node) localvolume.Node {
 	if n := cmp.Or(records.RejoinedAs(v.view, recorded), v.view.Nodes.Get(records.Successor(v.view, recorded.ID))); n != nil {
 		return localvolume.NodeOf(n)
@@ -70,29 +73,19 @@ func (v *volume) placeOn(ctx context.Context, nodeID string) (place string) {
 	return place
 }
 
-// updateRenamed is updateCopies for the copies that have another name.
-func (v *volume) updateRenamed(ctx context.Context, r *localvolume.Record) {
-	renamed := r.Renamed
-	r.Renamed = nil
-	for _, c := range renamed {
-		c.Node = v.presentNode(c.Node)
-		isGone := false
-		v.call(ctx, c.Node.ID, func(ctx context.Context) error {
-			isEmpty, err := v.engines.IsEmpty(ctx, c.Node.ID, c.Place)
-			isGone = isEmpty && err == nil
-			return err
-		})
-		if !isGone {
-			r.AddRenamed(c)
-		}
-	}
+// isGone reports whether the node of a renamed copy confirms that it no longer has the files.
+func (v *volume) isGone(ctx context.Context, c localvolume.Copy) (isEmpty bool) {
+	reach := v.call(ctx, c.Node.ID, func(ctx context.Context) (err error) {
+		isEmpty, err = v.engines.IsEmpty(ctx, c.Node.ID, c.Place)
+		return err
+	})
+	return reach == answered && isEmpty
 }
 
-// hasCopyOfFailover reports whether a path has writes that a failover has given up. That is a fault until a user deletes the
-// path, and no event tells of that. r may be nil.
-func (v *volume) hasCopyOfFailover(r *localvolume.Record) bool {
-	return slices.ContainsFunc(v.failovers, func(f *localvolume.Failover) bool {
-		c := r.GivenUpAt(f.At)
-		return c != nil && localvolume.IsDirectory(c.Place)
+// hasPathWithLostWrites reports whether a path has the writes that a failover has lost. That is a fault until a user deletes
+// the path, and no event tells of that. r may be nil.
+func (v *volume) hasPathWithLostWrites(r *localvolume.Record) bool {
+	return r != nil && slices.ContainsFunc(r.Copies, func(c localvolume.Copy) bool {
+		return localvolume.IsDirectory(c.Place) && records.HasLostWrites(v.view, r, &c)
 	})
 }

@@ -75,12 +75,12 @@ func TestAutomaticFailover_waitsForTheLeaseAndReportsTheOldCopyUntilItIsGone(t *
 		s.setUp("n1", true)
 		s.wantRunning("db", "n2")
 		s.wantStandbys(10*time.Second, "n3 rows")
-		if f := records.Failovers(s.store.View())[0]; !f.IsAutomatic || f.Copies["data"] != "data" {
+		if f := records.Failovers(s.store.View())[0]; !f.IsAutomatic || records.LostCopies(s.store.View(), f)["data"].Place != "data" {
 			s.Fatalf("the record is %+v", f)
 		}
 		s.engines.change("n1", func(d *disk) { d.remove("data") })
 		s.pass(10 * time.Second)
-		if f := records.Failovers(s.store.View())[0]; len(f.Copies) > 0 {
+		if f := records.Failovers(s.store.View())[0]; len(records.LostCopies(s.store.View(), f)) > 0 {
 			s.Errorf("after the copy's removal, the record is %+v", f)
 		}
 	})

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -219,7 +218,7 @@ func TestSnapshotRestore_refusesADirectoryOfWhichAnotherStackUsesAPart(t *testin
 func (s *swarm) wantKept(volume, content string) {
 	s.Helper()
 	r := s.record(volume)
-	for _, c := range slices.Concat(r.Copies, r.Renamed) {
+	for _, c := range r.Copies {
 		if s.content(c.Node.ID, cmp.Or(c.Place, volume)) == content {
 			return
 		}

@@ -116,7 +116,7 @@ func TestUnsteadyHome_handsOverAtItsNextContactAndLosesNothing(t *testing.T) {
 		s.fill("n1", "data", latest)
 		s.wantHome(40*time.Second, "n1")
 		s.setUp("n1", true)
-		if f := s.wantFailover(localvolume.UnsteadyNetwork, latest); !f.IsLossless || len(f.Copies) > 0 {
+		if f := s.wantFailover(localvolume.UnsteadyNetwork, latest); !f.IsLossless || len(f.Volumes()) > 0 {
 			s.Errorf("the failover is %+v", f)
 		}
 	})

@@ -253,7 +253,7 @@ func meetMountPoint(t trial) {
 	})
 	t.wantDone(t.start())
 	t.wantKept(directory, "former")
-	if place := t.record(directory).Renamed[0].Place; !localvolume.IsInside(place, directory) {
+	if place := t.record(directory).Copies[len(t.record(directory).Mountable())].Place; !localvolume.IsInside(place, directory) {
 		t.Errorf("the older copy is at %s, on another disk", place)
 	}
 }

@@ -30,8 +30,6 @@ type volume struct {
 	inventories map[string]localvolume.Inventory
 	timedOut    *sync.Map // IDs of nodes; shared by the volumes of one pass
 
-	failovers []*localvolume.Failover
-
 	// fileIsData is set if the path has a home even if it is a single file. Other files are Shared.
 	fileIsData bool
 
@@ -56,7 +54,6 @@ func (v *volume) reconcile(ctx context.Context, r *localvolume.Record) *localvol
 		v.adoptFromTasks(ctx, r)
 	}
 	v.updateCopies(ctx, r)
-	v.updateRenamed(ctx, r)
 	if r.Node.ID != "" {
 		v.followMachine(ctx, r)
 		v.checkHome(ctx, r)
@@ -68,7 +65,7 @@ func (v *volume) reconcile(ctx context.Context, r *localvolume.Record) *localvol
 		v.checkOwner(r)
 	}
 	r.StartsEmpty = r.StartsEmpty && !r.Created && isDataPath
-	hasNoData := r.State == localvolume.New || (r.State == localvolume.GivenUp && len(r.Copies) == 0 && !r.StartsEmpty)
+	hasNoData := r.State == localvolume.New || (r.State == localvolume.GivenUp && len(r.Mountable()) == 0 && !r.StartsEmpty)
 	if hasNoData && !v.hasWaitingTask() || v.isFormerPath(r) {
 		return nil
 	}
@@ -136,7 +133,7 @@ func (v *volume) checkClaim(r *localvolume.Record, a answer) {
 	case len(records.Occupants(v.view, r.Node.ID, v.name)) > 0:
 		v.incomplete.Store(true) // the task may be of a removed service
 	case a.reach != answered && (a.reach != closed || !v.anyTask(isThere)):
-	case len(r.Copies) == 0 && !r.StartsEmpty:
+	case len(r.Mountable()) == 0 && !r.StartsEmpty:
 		*r = localvolume.Record{Name: v.name, State: localvolume.New}
 	default:
 		unverified := r.Unverified
