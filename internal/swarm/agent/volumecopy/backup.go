@@ -198,6 +198,15 @@ func ConfirmStandby(ctx context.Context, s *localvolume.Standby, from, to Node) 
 	return to.call(ctx, newRequest(http.MethodPost, s.ID, opStandbyConfirm, query), nil)
 }
 
+// ProbeStandby is localvolume.Standbys.ProbeStandby for this node. A node without that operation is judged by its rounds alone.
+func (n Node) ProbeStandby(ctx context.Context, s *localvolume.Standby) error {
+	err := n.call(ctx, newRequest(http.MethodPost, s.ID, opStandbyProbe, nil), nil)
+	if errors.Is(err, ErrUnsupported) {
+		return nil
+	}
+	return err
+}
+
 // StandbyTime is localvolume.Standbys.StandbyTime for this node.
 func (n Node) StandbyTime(ctx context.Context, s *localvolume.Standby) (at time.Time, err error) {
 	err = n.call(ctx, newRequest(http.MethodPost, s.ID, opStandbyTime, nil), &at)

@@ -50,6 +50,7 @@ const (
 	opUnchanged      = "unchanged"       // ?tokens=&interval=; returns the generation that the data still is, or ""
 	opStandbyConfirm = "standby-confirm" // ?tokens=&base=&time=; fails unless both copies are that generation, and whole
 	opStandbyTime    = "standby-time"    // returns the time of the last round or confirmation
+	opStandbyProbe   = "standby-probe"   // writes a block, and fails if the disk is broken
 
 	// These tell a sender what its receiver has.
 	opSeed         = "seed"          // ?attempt=; takes the source's Usage with its labels

@@ -35,6 +35,28 @@ func (s *Server) ProbeDisk(ctx context.Context, volume string) error {
 	return classifyProbe(writeBlock(dir))
 }
 
+// probeStandby is localvolume.Standbys.ProbeStandby for this node. It ends no round.
+//
+// Nothing can interrupt a write to a disk that hangs. So each probe waits for the one before, and only one thread is stuck.
+func (s *Server) probeStandby(ctx context.Context, id string) error {
+	end, err := s.staging.begin(ctx, "probe/"+id, operation{}, nil)
+	if err != nil {
+		return err
+	}
+	defer end()
+	in, err := s.findStorage(ctx)
+	if err != nil {
+		return err
+	}
+	for _, dir := range []string{filepath.Join(in.root, standbysName), in.volumes} {
+		// Other errors say nothing about the disk. The first round creates the directory of the standbys.
+		if err := classifyProbe(writeBlock(dir)); errors.Is(err, lease.ErrBrokenDisk) {
+			return err
+		}
+	}
+	return nil
+}
+
 // probeDirOf returns the directory beside the files of a volume, or their own if that is on another disk. If the engine or
 // the disk cannot tell any more, it returns the last one that it has found.
 func (s *Server) probeDirOf(ctx context.Context, volume string) (string, error) {

@@ -15,6 +15,9 @@ func TestProbeDisk_tellsAFullDiskFromAReadOnlyOneAndLeavesNoFile(t *testing.T) {
 	withMachines(t, func(t *testing.T, m, _ *machine) {
 		want := func(want error) {
 			t.Helper()
+			if err := m.ProbeStandby(t.Context(), testStandby()); (err != nil) != errors.Is(want, lease.ErrBrokenDisk) {
+				t.Fatalf("the probe of a standby has returned %v, and the disk is in the state %v", err, want)
+			}
 			if err := m.server.ProbeDisk(t.Context(), "data"); !errors.Is(err, want) {
 				t.Fatalf("got %v, want %v", err, want)
 			}

@@ -191,6 +191,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		return s.sendRound(w, r, name)
 	case "POST " + opStandbyTime:
 		return s.reportStandbyTime(w, r, name)
+	case "POST " + opStandbyProbe:
+		return s.probeStandby(r.Context(), name)
 	case "POST " + opUnchanged:
 		return s.reportUnchanged(w, r, name)
 	case "POST " + opStandbyBase, "POST " + opStandbySeed, "POST " + opStandbyIndex, "POST " + opStandbyConfirm,

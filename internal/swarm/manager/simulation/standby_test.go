@@ -159,6 +159,11 @@ func (s *storage) replace(node, name string, next volumeCopy, former localvolume
 // CheckInstall finds no obstacle, because each simulated node has one disk.
 func (e *volumeEngines) CheckInstall(context.Context, *localvolume.Standby) error { return nil }
 
+func (e *volumeEngines) ProbeStandby(ctx context.Context, s *localvolume.Standby) error {
+	_, err := call(ctx, e, s.Node.ID, 0, func(*disk) (any, error) { return nil, nil })
+	return err
+}
+
 func (e *volumeEngines) RemoveStandby(ctx context.Context, s *localvolume.Standby) error {
 	_, err := call(ctx, e, s.Node.ID, 0, func(d *disk) (any, error) {
 		view := e.rules.truth()

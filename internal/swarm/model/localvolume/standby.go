@@ -1,6 +1,7 @@
 package localvolume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -26,6 +27,10 @@ type Standby struct {
 	LastRound RoundCost `json:"lastRound,omitzero"`
 	// Pace is the length of the shorter of the last two rounds. So one slow round does not change it.
 	Pace time.Duration `json:"pace,omitempty"`
+	// IsFirst is set if that round was the first for this data. It may have sent all of it, so its length is not the usual one.
+	IsFirst bool `json:"isFirst,omitempty"`
+	// Ages has the age that the copy had reached at the end of each of the last rounds that have copied, the oldest entry first.
+	Ages []time.Duration `json:"ages,omitempty"`
 	// IsUnchanged is set while the leader's rounds find no change at the home, and are on time. It does not store their times.
 	IsUnchanged bool `json:"isUnchanged,omitempty"`
 	// Confirmed is the time of one of those rounds, or zero. It does not go into Time, because Time also identifies the copy
@@ -44,8 +49,11 @@ type Standby struct {
 	// Replaced is the time at which a restore or an import has replaced data at the home, which keeps its token. Only a
 	// round that began afterwards clears it. Until then the copy has the former data, and a failover would undo the restore.
 	Replaced time.Time `json:"replaced,omitzero"`
-	// Error says why the round after that one has failed. Unfit is the time of that failure if it is due to Node.
-	Error string    `json:"error,omitempty"`
+	// Error says why the round after that one has failed.
+	Error string `json:"error,omitempty"`
+	// ProbeError is set while Node does not manage to write to its disk. It gets no rounds then.
+	ProbeError string `json:"probeError,omitempty"`
+	// Unfit is the time of the last of these failures, if it is due to Node.
 	Unfit time.Time `json:"unfit,omitzero"`
 	// Images identifies the images that Node was last asked to get.
 	Images string `json:"images,omitempty"`
@@ -120,6 +128,48 @@ func (s *Standby) AsOf(now time.Time) time.Time {
 	return s.LastSync()
 }
 
+// Failure returns why the standby is not being renewed, or "".
+func (s *Standby) Failure() string { return cmp.Or(s.ProbeError, s.Error) }
+
+// IsCatchingUp reports whether the standby has never had a recent copy of its data: it has none, or the first one has taken so long
+// that it was too old for a failover when it was complete.
+func (s *Standby) IsCatchingUp() bool {
+	return s.Time.IsZero() || s.IsFirst && s.LastRound.Took+s.Interval+RoundSlack > MaxLag(s.Interval)
+}
+
+// measuredRounds is the most entries of Standby.Ages. One slow round raises two of them, which does not change their median.
+const measuredRounds = 5
+
+// AddAge adds an entry to Ages, and drops the oldest one if there are enough.
+func (s *Standby) AddAge(age time.Duration) {
+	s.Ages = append(s.Ages[max(0, len(s.Ages)+1-measuredRounds):], age)
+}
+
+// UsualAge returns how old the copy usually gets while the data changes, in whole seconds: the median of Ages. Until rounds with
+// that interval have been measured, it is the interval plus the length of the last round.
+func (s *Standby) UsualAge(interval time.Duration) time.Duration {
+	if len(s.Ages) == 0 || interval != s.Interval {
+		return (interval + s.LastRound.Took).Round(time.Second)
+	}
+	return slices.Sorted(slices.Values(s.Ages))[len(s.Ages)/2].Round(time.Second)
+}
+
+// UsualLoss returns the period of writes that a failover would give up: UsualAge, or the present age if that is higher. A copy
+// of unchanged data has no age that counts.
+func (s *Standby) UsualLoss(interval time.Duration, now time.Time) time.Duration {
+	if s.IsUnchanged {
+		return s.UsualAge(interval)
+	}
+	return max(s.UsualAge(interval), now.Sub(s.LastSync()).Round(time.Second))
+}
+
+// MissesInterval reports whether most of the last rounds have taken too long to begin once in each interval. A round is followed by
+// a rest of its own length, so it may take half of the interval.
+func (s *Standby) MissesInterval() bool {
+	const tolerance = 3 * time.Second
+	return !s.IsUnchanged && len(s.Ages) == measuredRounds && s.UsualAge(s.Interval) > s.Interval*3/2+tolerance
+}
+
 // Volumes returns the names of the volumes, sorted.
 func (s *Standby) Volumes() []string { return slices.Sorted(maps.Keys(s.Tokens)) }
 
@@ -149,6 +199,9 @@ type Standbys interface {
 	// ConfirmStandby reports whether the data at the home is still that of the last round, and s.Node still has that round's
 	// files. The copy then has s.Time. It freezes nothing. If it is in doubt, or fails, it returns false.
 	ConfirmStandby(ctx context.Context, s *Standby, home string) bool
+	// ProbeStandby returns nil once s.Node has written to the disk of its standbys. A full disk passes, because an
+	// installation needs no room there. If the disk hangs, it blocks until ctx is done.
+	ProbeStandby(ctx context.Context, s *Standby) error
 	// StandbyTime returns the time that the copy on s.Node has, or zero if there is none.
 	StandbyTime(ctx context.Context, s *Standby) (time.Time, error)
 	// InstallStandby puts the data into the volumes on s.Node. Data that is there stays under an OlderName or an

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"time"
+
+	"github.com/skep/skep/internal/lib/words"
 )
 
 // These follow the route of a volume.
@@ -77,7 +79,10 @@ type Standby struct {
 	FailsOver bool `json:",omitempty"`
 	// LacksRelease is set from the moment at which a service has become ready or a job has completed, until the next sync has.
 	LacksRelease bool `json:",omitempty"`
-	// Stale is set if it is much older than its interval, or cannot be made.
+	// UsualAge is how old the copy usually gets while the data changes. MissedInterval is the interval that was asked for, and is
+	// set only while the syncs keep missing it.
+	UsualAge, MissedInterval time.Duration `json:",omitempty"`
+	// Stale is set if it is much older than its interval, if its node cannot write, or if it cannot be made.
 	Stale bool
 	// Problem says why it is not being renewed, or why its node lacks an image. It may be empty.
 	Problem string `json:",omitempty"`
@@ -97,11 +102,15 @@ func (s *Standby) TimeText() string { return s.Time.UTC().Format(time.DateTime) 
 
 // Warning returns what is wrong with a standby, or "". s may be nil.
 func (s *Standby) Warning() string {
-	if s == nil || (!s.Stale && s.Problem == "") {
+	if s == nil || (!s.Stale && s.Problem == "" && s.MissedInterval == 0) {
 		return ""
 	}
 	if s.Time.IsZero() {
 		return "there is no standby yet: " + cmp.Or(s.Problem, "the first copy is still in progress")
+	}
+	if !s.Stale && s.Problem == "" {
+		return fmt.Sprintf("the standby on %s keeps missing its interval of %s: it usually gets %s old",
+			s.Node, words.Duration(s.MissedInterval), words.Duration(s.UsualAge))
 	}
 	if !s.Stale {
 		return fmt.Sprintf("the standby on %s has a problem: %s", s.Node, s.Problem)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/go-units"
+
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -172,12 +174,15 @@ func (w *SwarmFacts) checkStandbys(v *store.View, all map[string]*volumestatus.S
 		if all[name].Stale && all[name].HasCopy() {
 			f.Remedy += " If the disk of the home is broken, run skep volume failover " + printable(name) + "."
 		}
+		if !all[name].Stale && all[name].Problem == "" {
+			f.Remedy = slowSyncRemedy(all[name])
+		}
 		switch {
 		case hasFault[owner], homeProblem(v, records.Get(v, name)) != "":
 		case all[name].Stale:
 			hasFault[owner] = true
 			w.addFault(f, v.Nodes.Get(cmp.Or(all[name].Node, &volumestatus.Node{}).ID), false)
-		case all[name].Problem != "" && !hasNote[owner]:
+		case all[name].Warning() != "" && !hasNote[owner]:
 			w.Notes = append(w.Notes, f)
 			hasNote[owner] = true
 		}
@@ -198,6 +203,16 @@ func (w *SwarmFacts) checkStandbys(v *store.View, all map[string]*volumestatus.S
 		}
 	}
 	w.adviseCopies(v, users, all)
+}
+
+// slowSyncRemedy returns what helps a standby that keeps missing its interval.
+func slowSyncRemedy(s *volumestatus.Standby) string {
+	remedy := fmt.Sprintf("Its last sync took %s for %s. Check the disks and the network of both nodes",
+		words.Duration(s.Took.Round(time.Second/10)), units.BytesSize(float64(s.Sent)))
+	if s.NoSnapshot != "" {
+		remedy += ", put the data on Btrfs, where a sync needs only one pass over the files"
+	}
+	return remedy + ", or accept the loss with a longer interval."
 }
 
 // adviseCopies adds a note for each owner that writes to data without a standby.

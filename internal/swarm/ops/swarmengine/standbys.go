@@ -31,6 +31,13 @@ func (v *volumes) ConfirmStandby(ctx context.Context, s *localvolume.Standby, ho
 	return err == nil
 }
 
+// ProbeStandby implements localvolume.Standbys.
+func (v *volumes) ProbeStandby(ctx context.Context, s *localvolume.Standby) error {
+	return v.whileAnswering(ctx, "", s.Node.ID, func(ctx context.Context) error {
+		return v.serverOf(s.Node.ID).ProbeStandby(ctx, s)
+	})
+}
+
 // StandbyTime implements localvolume.Standbys.
 func (v *volumes) StandbyTime(ctx context.Context, s *localvolume.Standby) (at time.Time, err error) {
 	err = v.whileAnswering(ctx, "", s.Node.ID, func(ctx context.Context) (err error) {

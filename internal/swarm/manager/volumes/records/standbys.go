@@ -116,9 +116,13 @@ func DescribeStandby(v *store.View, s *localvolume.Standby) *volumestatus.Standb
 	if s == nil {
 		return nil
 	}
-	return &volumestatus.Standby{
+	status := &volumestatus.Standby{
 		Node: new(DescribeNode(v, s.Node)), Volumes: s.Volumes(), Time: s.LastSync(),
 		Sent: s.LastRound.Sent, Frozen: s.LastRound.Frozen, Unconfirmed: !s.Time.IsZero() && s.Time.Equal(s.Inherited),
-		Took: s.LastRound.Took, NoSnapshot: s.LastRound.NoSnapshot, Repaired: s.LastRound.Repaired,
+		Took: s.LastRound.Took, NoSnapshot: s.LastRound.NoSnapshot, Repaired: s.LastRound.Repaired, UsualAge: s.UsualAge(s.Interval),
 	}
+	if s.MissesInterval() {
+		status.MissedInterval = s.Interval
+	}
+	return status
 }

@@ -2,14 +2,13 @@ package datagroup
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
-	"github.com/skep/skep/internal/swarm/model/tasks"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -34,13 +33,10 @@ func StandbyStatus(v *store.View, now time.Time) map[string]*volumestatus.Standb
 // addStatus is StandbyStatus for the volumes of one protection.
 func (p *Protection) addStatus(all map[string]*volumestatus.Standby, now time.Time) {
 	v := p.view
-	options, problem := p.Options(v, now)
-	var oldest *localvolume.Standby
-	for _, s := range p.renewable {
-		if s == p.Standbys[0] || slices.Contains(options, s) { // any other one only waits for its removal
-			problem = cmp.Or(problem, s.Error, s.ImageError)
-		}
-		oldest = s
+	options, problem, isFirstCopy := p.Progress(now)
+	var newest localvolume.Standby
+	if len(p.Standbys) > 0 {
+		newest = *p.Standbys[0]
 	}
 	if len(p.renewable) > 0 {
 		if n := v.Nodes.Get(p.renewable[0].Node.ID); p.checkReceiver(n) == nil {
@@ -49,31 +45,42 @@ func (p *Protection) addStatus(all map[string]*volumestatus.Standby, now time.Ti
 			}
 		}
 	}
-	lacksRelease := len(p.Standbys) == 0 || !p.Release(now).Equal(p.Standbys[0].Release)
+	lacksRelease := len(p.Standbys) == 0 || !p.Release(now).Equal(newest.Release)
 	for _, r := range p.Records {
 		status := cmp.Or(all[r.Name], &volumestatus.Standby{})
 		if status.Node == nil && len(options) == 1 {
 			status.Node = new(records.DescribeNode(v, options[0].Node))
 		}
-		cannotBegin := status.Time.IsZero() && problem != "" && r.Created
-		status.Problem = cmp.Or(problem, p.warning)
-		judged := cmp.Or(records.StandbyOf(v, r.Name), oldest)
-		status.Stale = cannotBegin || judged != nil && p.IsStale(judged, now)
+		status.Problem = cmp.Or(problem, newest.ImageError, p.warning)
+		s := records.StandbyOf(v, r.Name)
+		status.Stale = !isFirstCopy && (s == nil && r.Created || s != nil && p.IsStale(s, now))
 		status.LacksRelease = lacksRelease
 		all[r.Name] = status
 	}
 }
 
-// slowRound is how much longer a standby may wait for one slow round before it is stale.
-const slowRound = 10 * time.Minute
-
-// IsStale reports whether the copy of a standby is older than two intervals and a minute. Without a copy, the age of the standby
-// counts. One slow round gets more time, as long as it does not fail, and the data and the standby are at hand.
-func (p *Protection) IsStale(s *localvolume.Standby, now time.Time) bool {
-	limit := localvolume.MaxLag(p.Interval)
-	mayRun := stackdata.WhyAway(p.view, s.Volumes()) == "" && !tasks.NodeDown(p.view.Nodes.Get(s.Node.ID))
-	if mayRun && s.Error == "" && 2*s.Pace <= limit {
-		limit += slowRound
+// Progress returns the result of Options, with the failures of the standbys as further problems. isFirstCopy is set if there is no
+// problem, and the present data has never had a copy as recent as its present interval asks for. Such a copy may take any time.
+func (p *Protection) Progress(now time.Time) (options []*localvolume.Standby, problem string, isFirstCopy bool) {
+	options, problem = p.Options(p.view, now)
+	for _, s := range p.renewable {
+		if s == p.Standbys[0] || slices.Contains(options, s) { // any other one only waits for its removal
+			problem = cmp.Or(problem, s.Failure())
+		}
 	}
-	return now.Sub(cmp.Or(s.AsOf(now), s.Created)) > limit
+	if problem != "" || len(p.Standbys) == 0 {
+		return options, problem, problem == ""
+	}
+	newest := p.Standbys[0]
+	return options, "", newest.IsCatchingUp() || p.HasNewData(newest) || p.Interval < newest.Interval
+}
+
+// HasNewData reports whether the data has been replaced or has got other volumes since the last round of a standby.
+func (p *Protection) HasNewData(s *localvolume.Standby) bool {
+	return !s.Replaced.IsZero() || !maps.Equal(s.Tokens, p.Tokens())
+}
+
+// IsStale reports whether a standby no longer counts: its copy is too old for a failover, or its node cannot write.
+func (p *Protection) IsStale(s *localvolume.Standby, now time.Time) bool {
+	return s.ProbeError != "" || now.Sub(s.AsOf(now)) > localvolume.MaxLag(p.Interval)
 }

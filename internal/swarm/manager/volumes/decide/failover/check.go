@@ -163,6 +163,9 @@ func (in survey) checkAutomatic(l *localvolume.Lease, earlier []*datagroup.Deman
 	if s.ID != l.Standby || !slices.Equal(s.Volumes(), l.Volumes) {
 		return nil, records.Conflict("%s cannot take all the data; check the constraints of its services", l.Witness)
 	}
+	if s.ProbeError != "" {
+		return nil, records.Conflict("%s", s.ProbeError)
+	}
 	if !s.Replaced.IsZero() {
 		return nil, outdated("the copy is from before the last restore or import")
 	}

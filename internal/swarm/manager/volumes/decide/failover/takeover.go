@@ -45,23 +45,11 @@ func CheckTakeovers(v *store.View, now time.Time) Takeovers {
 	all := Takeovers{}
 	for _, p := range in.protections {
 		t := in.checkTakeover(p, leaseObstacles, now)
-		if t.Obstacle != nil && t.Obstacle.Cause != forecast.NoFailover && isChangingNode(v, p, now) {
-			t = pending(forecast.NoStandby, "its standby is changing its node")
-		}
 		for _, r := range p.Records {
 			all[r.Name] = t
 		}
 	}
 	return all
-}
-
-// isChangingNode reports whether the next round goes to another node, on which none has failed so far.
-func isChangingNode(v *store.View, p *datagroup.Protection, now time.Time) bool {
-	if len(p.Standbys) == 0 || p.Standbys[0].Time.IsZero() {
-		return false
-	}
-	options, _ := p.Options(v, now)
-	return len(options) > 0 && options[0].Node.ID != p.Standbys[0].Node.ID && options[0].Error == "" && options[0].Unfit.IsZero()
 }
 
 func (in survey) checkTakeover(p *datagroup.Protection, leaseObstacles map[string]error, now time.Time) Takeover {
@@ -72,15 +60,15 @@ func (in survey) checkTakeover(p *datagroup.Protection, leaseObstacles map[strin
 	if i := slices.IndexFunc(p.Records, func(r *localvolume.Record) bool { return r.Move != nil }); i >= 0 {
 		return pending(forecast.NoStandby, p.Records[i].Name+" is "+p.Records[i].Move.Activity())
 	}
-	if len(p.Standbys) == 0 || p.Standbys[0].Time.IsZero() {
-		return lackOfCopy(p, in.view, now)
+	if !hasCopy(p) {
+		return lackOfCopy(p, "it has no standby", now)
 	}
 	s := records.WithoutAbandoned(in.view, p.Standbys[0])
 	if tasks.NodeDown(in.view.Nodes.Get(s.Node.ID)) {
 		return refused(forecast.NoStandby, "its standby is on "+s.Node.String()+", which is down", "bring that node back, or wait for a new standby")
 	}
 	if p.IsStale(s, now) {
-		return refused(forecast.NoStandby, "its standby on "+s.Node.String()+" is stale", seeList)
+		return lackOfCopy(p, "its standby on "+s.Node.String()+" is stale", now)
 	}
 	name := cmp.Or(slices.DeleteFunc(s.Volumes(), func(name string) bool { return !p.Has(name) })...)
 	if err := leaseObstacles[name]; err != nil {
@@ -93,22 +81,24 @@ func (in survey) checkTakeover(p *datagroup.Protection, leaseObstacles map[strin
 	if l == nil || l.State == localvolume.Offered || l.Standby != s.ID || l.Home.ID != p.Home().ID {
 		return pending(forecast.NoTakeover, p.Home().String()+" has not confirmed its lease")
 	}
-	return in.checkLeased(p, l, s)
+	return in.checkLeased(p, l, s, now)
 }
 
 // checkLeased is checkTakeover for data with a held lease.
-func (in survey) checkLeased(p *datagroup.Protection, l *localvolume.Lease, s *localvolume.Standby) Takeover {
+func (in survey) checkLeased(p *datagroup.Protection, l *localvolume.Lease, s *localvolume.Standby, now time.Time) Takeover {
 	_, err := in.checkAutomatic(l, nil)
 	_, isOutdated := errors.AsType[outdatedError](err)
 	switch {
-	case isOutdated && s.Error == "" && s.Release != nil && len(s.Release.Starting) > 0:
-		return pending(forecast.Starting, err.Error())
-	case isOutdated && s.Error == "" && s.Lag > localvolume.MaxLag(p.Interval):
-		return pending(forecast.NoStandby, "its standby is waiting for a slow sync")
-	case isOutdated && s.Error == "":
-		return pending(forecast.NoStandby, err.Error())
-	case isOutdated:
+	case lagOf(l, s) > localvolume.MaxLag(p.Interval):
+		return lackOfCopy(p, "its standby on "+s.Node.String()+" is stale", now)
+	case isOutdated && s.Error != "":
 		return refused(forecast.NoStandby, err.Error()+", and its sync fails: "+s.Error, seeList)
+	case isOutdated && s.Release != nil && len(s.Release.Starting) > 0:
+		return pending(forecast.Starting, err.Error())
+	case isOutdated:
+		return pending(forecast.NoStandby, err.Error())
+	case err != nil && slices.ContainsFunc(p.Standbys, isBeingMade):
+		return refused(forecast.NoTakeover, err.Error(), "wait for its new standby")
 	case err != nil:
 		return refused(forecast.NoTakeover, err.Error(), mendOrRemove)
 	case s.ImageError != "":
@@ -116,20 +106,24 @@ func (in survey) checkLeased(p *datagroup.Protection, l *localvolume.Lease, s *l
 	case s.Images != p.Images():
 		return pending(forecast.NoImage, s.Node.String()+" is still getting the images for the standby")
 	}
-	return Takeover{Lease: l, UsualLoss: p.Interval, MaxLoss: l.MaxLoss(p.Interval)}
+	maxLoss := l.MaxLoss(p.Interval)
+	return Takeover{Lease: l, UsualLoss: min(s.UsualLoss(p.Interval, now), maxLoss), MaxLoss: maxLoss}
 }
 
-// lackOfCopy is checkTakeover for data without a complete copy.
-func lackOfCopy(p *datagroup.Protection, v *store.View, now time.Time) Takeover {
-	_, problem := p.Options(v, now)
-	for _, s := range p.Standbys {
-		problem = cmp.Or(problem, s.Error)
-	}
+func isBeingMade(s *localvolume.Standby) bool { return s.Time.IsZero() && s.Failure() == "" }
+
+// lackOfCopy is checkTakeover for data without a recent copy. reason is the obstacle if skep is not just making the first one.
+func lackOfCopy(p *datagroup.Protection, reason string, now time.Time) Takeover {
+	_, problem, isFirstCopy := p.Progress(now)
 	isNew := slices.ContainsFunc(p.Records, func(r *localvolume.Record) bool { return !r.Created || r.Token == "" })
-	if problem == "" || isNew {
+	if isFirstCopy || isNew && !hasCopy(p) {
 		return pending(forecast.NoStandby, "its standby has no copy yet")
 	}
-	return refused(forecast.NoStandby, "it has no standby: "+problem, mendOrRemove)
+	return refused(forecast.NoStandby, reason+": "+cmp.Or(problem, "its sync takes too long"), seeList)
+}
+
+func hasCopy(p *datagroup.Protection) bool {
+	return len(p.Standbys) > 0 && !p.Standbys[0].Time.IsZero()
 }
 
 const (
@@ -141,6 +135,7 @@ func refused(cause forecast.Cause, reason, remedy string) Takeover {
 	return Takeover{Obstacle: &forecast.Obstacle{Cause: cause, Reason: reason, Remedy: remedy}}
 }
 
+// pending returns an obstacle of a protection that has never existed, and that skep is at work on.
 func pending(cause forecast.Cause, reason string) Takeover {
 	return Takeover{Obstacle: &forecast.Obstacle{Cause: cause, Reason: reason, Remedy: "wait", IsPending: true}}
 }

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -33,7 +34,11 @@ const (
 	planLifetime = 5 * time.Second
 	// provideInterval is the least time between two checks of the same images and paths.
 	provideInterval = 15 * time.Second
+	// probeInterval is the least time between two probes of a standby's disk. One of them must succeed within probeTimeout.
+	probeInterval = 5 * time.Second
+	probeTimeout  = 40 * time.Second
 	// After a failure, a standby rests for restFactor times as long as the attempt took, but no longer than its interval.
+	// That spares the home, so it does not apply if the standby's node has failed.
 	// In any case, it rests for minRest, and as long as the attempt took.
 	restFactor = 10
 	minRest    = 5 * time.Second
@@ -41,7 +46,7 @@ const (
 	maxReason = 1000
 )
 
-// Controller maintains the standbys. All fields are required.
+// Controller maintains the standbys. All exported fields are required.
 type Controller struct {
 	Store     *store.Store
 	Engines   localvolume.Engines
@@ -49,6 +54,9 @@ type Controller struct {
 	// Confirmed gets the start of the last round that has found no change, by the ID of the standby. The store lacks that time.
 	Confirmed *lastseen.Table
 	Logger    *slog.Logger
+
+	// termBegan is set by Run. Earlier times are from another leader's clock.
+	termBegan time.Time
 }
 
 // Scheduler chooses the node of a standby; see scheduler.Scheduler.
@@ -60,12 +68,12 @@ type Scheduler interface {
 // jobKey identifies the steps that must not run at the same time.
 type jobKey struct {
 	standby string
-	// beside is provide, date or tidy, which run beside the other steps, or else zero.
+	// beside is provide, probe, date or tidy, which run beside the other steps, or else zero.
 	beside action
 }
 
 func (s step) key() jobKey {
-	if s.action == provide || s.action == date || s.action == tidy {
+	if slices.Contains([]action{provide, probe, date, tidy}, s.action) {
 		return jobKey{s.standby.ID, s.action}
 	}
 	return jobKey{standby: s.standby.ID}
@@ -94,7 +102,8 @@ func (c Controller) Run(ctx context.Context) error {
 	defer goroutines.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	c.Confirmed.ForgetBefore(time.Now())
+	c.termBegan = time.Now()
+	c.Confirmed.ForgetBefore(c.termBegan)
 	jobs := map[jobKey]job{}
 	lags := lags{byStandby: map[string]lag{}, confirmed: c.Confirmed}
 	var latest cachedPlan
@@ -150,6 +159,8 @@ func (c Controller) start(ctx context.Context, goroutines *sync.WaitGroup, s ste
 			carryOut, maxRest = c.renew, s.protection.Interval
 		case provide:
 			carryOut = c.provide
+		case probe:
+			carryOut = c.probe
 		case date:
 			carryOut = c.date
 		case tidy:
@@ -163,6 +174,9 @@ func (c Controller) start(ctx context.Context, goroutines *sync.WaitGroup, s ste
 		if err.Error() != s.standby.Error {
 			c.Logger.Warn("work on a standby has failed; retrying",
 				"volumes", s.standby.Volumes(), "node", s.standby.Node.String(), "err", err)
+		}
+		if isDueToNode(err) {
+			maxRest = 0
 		}
 		_ = backoff.Sleep(ctx, max(min(restFactor*time.Since(began), maxRest), minRest, time.Since(began))) // the job ends either way
 	})
@@ -182,10 +196,11 @@ func (c Controller) renew(ctx context.Context, s step) error {
 	// A failed round is recorded too, with its reason.
 	recordErr := c.record(ctx, s, func(stored *localvolume.Standby) {
 		stored.Error, stored.Unfit = reasonOf(failure), time.Time{}
-		if _, isDueToNode := errors.AsType[*localvolume.TargetError](failure); isDueToNode {
+		if isDueToNode(failure) {
 			stored.Unfit = time.Now()
 		}
 		if failure == nil {
+			c.measure(s, stored, cost.Took)
 			stored.Tokens, stored.Time, stored.Interval = round.Tokens, round.Time, round.Interval
 			stored.Release = round.Release
 			stored.IsUnchanged = false
@@ -198,11 +213,32 @@ func (c Controller) renew(ctx context.Context, s step) error {
 			stored.LastRound, stored.Installing = cost, stored.Installing && s.protection.FailsOver()
 		}
 	})
-	if _, isDueToNode := errors.AsType[*localvolume.TargetError](failure); isDueToNode && round.LastRound.Took == 0 {
+	if isDueToNode(failure) && round.LastRound.Took == 0 {
 		// The round's failure is the one to report. After a failed write, the next round gets here again.
 		_ = c.Store.Update(ctx, func(tx *store.Tx) error { return declineLeftCopy(tx, s) })
 	}
 	return cmp.Or(failure, recordErr)
+}
+
+func isDueToNode(err error) bool {
+	_, isTarget := errors.AsType[*localvolume.TargetError](err)
+	return isTarget
+}
+
+// measure adds the age that a copy has reached at the end of a round. stored is still the record from before that round.
+//
+// A first copy says nothing about the usual rounds, and neither does the wait for it. A round that a deploy has brought forward
+// counts as if it had waited for its interval.
+func (c Controller) measure(s step, stored *localvolume.Standby, took time.Duration) {
+	followsFirst := stored.IsFirst
+	stored.IsFirst = stored.Time.IsZero() || s.protection.HasNewData(s.standby)
+	previous := c.Confirmed.Last(stored.ID, stored.Time)
+	switch {
+	case stored.Interval != s.protection.Interval:
+		stored.Ages = nil
+	case !stored.IsFirst && !followsFirst && previous.After(c.termBegan):
+		stored.AddAge(max(time.Since(previous), stored.Interval+took))
+	}
 }
 
 // recordUnchanged notes a round that has found no change. Of several such rounds in a row, it stores only the first.
@@ -214,8 +250,32 @@ func (c Controller) recordUnchanged(ctx context.Context, s step, began time.Time
 	return c.record(ctx, s, func(stored *localvolume.Standby) {
 		stored.Time = began
 		stored.IsUnchanged = true
+		stored.IsFirst = false
 		stored.Pace = min(stored.Pace, time.Since(began))
 		stored.Lag = s.lagAfter(time.Since(began))
+	})
+}
+
+// probe has the node of a standby write to its disk, and stores a failure or its end. Rounds do not show in time that a disk hangs:
+// they may be rare, may only confirm, or may be silent for long while they work.
+func (c Controller) probe(ctx context.Context, s step) error {
+	limited, cancel := context.WithTimeoutCause(ctx, probeTimeout, errors.New("the write hangs"))
+	defer cancel()
+	failure := c.Engines.ProbeStandby(limited, s.standby)
+	for failure != nil && backoff.Sleep(limited, probeInterval) == nil {
+		failure = c.Engines.ProbeStandby(limited, s.standby)
+	}
+	if failure == nil && s.standby.ProbeError == "" {
+		return nil
+	}
+	return c.record(ctx, s, func(stored *localvolume.Standby) {
+		stored.ProbeError = ""
+		if failure != nil {
+			stored.ProbeError = reasonOf(fmt.Errorf("node %s has not written to its disk for %s: %w", stored.Node, probeTimeout, failure))
+			stored.Unfit = time.Now()
+		} else if stored.Error == "" {
+			stored.Unfit = time.Time{}
+		}
 	})
 }
 

@@ -18,8 +18,12 @@ func (c Controller) untilDue(s step, previous job, now time.Time) time.Duration 
 		return max(s.protection.Interval, 2*s.standby.Pace) - now.Sub(last).Abs()
 	case s.action == provide && s.standby.Time.IsZero():
 		return planInterval
+	case s.action == provide && s.repeats(previous) && s.standby.ImageError != "":
+		return provideInterval - now.Sub(previous.began)
 	case s.action == provide && s.repeats(previous):
 		return max(s.protection.Interval, provideInterval) - now.Sub(previous.began)
+	case s.action == probe:
+		return probeInterval - now.Sub(previous.began)
 	case s.action == date && (!s.isInherited || now.Sub(previous.began) < minRest):
 		return planInterval
 	default:
@@ -35,9 +39,8 @@ func (s step) repeats(previous job) bool {
 
 // needsCopy reports whether a round is due at once, and must copy and be stored even if no file has changed.
 func (s step) needsCopy(now time.Time) bool {
-	hasOtherData := !s.standby.Replaced.IsZero() || !maps.Equal(s.standby.Tokens, s.protection.Tokens())
 	lacksRelease := !s.protection.Release(now).Equal(s.standby.Release)
-	return s.standby.Error != "" || s.isInherited || hasOtherData || lacksRelease
+	return s.standby.Error != "" || s.isInherited || s.protection.HasNewData(s.standby) || lacksRelease
 }
 
 // mayConfirm reports whether a round would store nothing but its time, if no file has changed.

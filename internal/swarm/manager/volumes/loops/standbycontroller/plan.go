@@ -22,6 +22,7 @@ const (
 	create   action = iota + 1 // store its record, before it has files
 	renew                      // make a round, when one is due
 	provide                    // give its node the images, and check the paths there, beside the rounds
+	probe                      // have its node write to its disk, beside all other steps
 	date                       // store the time of the last round that a former leader has made, and has not stored
 	setAside                   // turn its abandoned volumes into older copies
 	remove                     // remove its files, and then its record
@@ -54,8 +55,8 @@ func (p *cachedPlan) stepsFor(ctx context.Context, v *store.View, nodes Schedule
 	return p.steps
 }
 
-// plan returns at most one step for the data of each standby, one for its images, one for its time, and one for left
-// copies. It uses ctx only to contain panics.
+// plan returns at most one step for the data of each standby, one for its images, one for its disk, one for its time,
+// and one for left copies. It uses ctx only to contain panics.
 func plan(ctx context.Context, v *store.View, nodes Scheduler, now time.Time) (steps []step) {
 	wanted := map[string]bool{}
 	isChoosing := map[string]bool{} // by the ID of a home
@@ -70,6 +71,9 @@ func plan(ctx context.Context, v *store.View, nodes Scheduler, now time.Time) (s
 	}
 	for _, s := range records.Standbys(v) {
 		n, abandoned := v.Nodes.Get(s.Node.ID), records.Abandoned(v, s)
+		if !tasks.NodeDown(n) {
+			steps = append(steps, step{action: probe, standby: s})
+		}
 		if s.IsUnchanged {
 			steps = append(steps, step{action: date, standby: s})
 		}
@@ -77,7 +81,7 @@ func plan(ctx context.Context, v *store.View, nodes Scheduler, now time.Time) (s
 		case len(abandoned) == 0 && (wanted[s.ID] || stackdata.WhyAway(v, s.Volumes()) != ""):
 		case n == nil:
 			steps = append(steps, step{action: forget, standby: s})
-		case tasks.NodeDown(n):
+		case tasks.NodeDown(n), s.ProbeError != "":
 		case len(abandoned) > 0:
 			steps = append(steps, step{action: setAside, standby: s, abandoned: abandoned})
 		default:
@@ -95,7 +99,7 @@ func planProtection(v *store.View, p *datagroup.Protection, nodes Scheduler, now
 	if len(options) < 2 || !isChoosing[p.Home().ID] {
 		next = nodes.ChooseStandby(v, p, options, now)
 	}
-	isComplete := next != nil && !next.Time.IsZero() && next == p.Standbys[0] && next.Error == ""
+	isComplete := next != nil && !next.Time.IsZero() && next == p.Standbys[0] && next.Failure() == ""
 	isComplete = isComplete && maps.Equal(next.Tokens, p.Tokens())
 	for _, s := range p.Standbys {
 		wanted[s.ID] = wanted[s.ID] || s == next || !isComplete
@@ -103,6 +107,7 @@ func planProtection(v *store.View, p *datagroup.Protection, nodes Scheduler, now
 	for _, s := range []*localvolume.Standby{next, p.Interim(next)} {
 		switch {
 		case s == nil, s.ID == "" && isChoosing[p.Home().ID]:
+		case s.ProbeError != "": // a round that is in progress ends, because it is no longer planned
 		case s.ID == "":
 			isChoosing[p.Home().ID] = true
 			steps = append(steps, step{action: create, standby: s, protection: p})

@@ -23,6 +23,7 @@ type disk struct {
 	engine string
 	silent bool
 	stalls bool // Install blocks until its caller gives up
+	hangs  bool // so do the rounds and the probes of its standbys
 	// losesAnswer lets the next installation fail after it has taken effect.
 	losesAnswer bool
 	// onInstalled is called after each installation. It may be nil.

@@ -66,7 +66,7 @@ func TestForecast_givesOneOfThreeAnswers(t *testing.T) {
 		s.shop()
 		s.member("web", replicas(3))
 		s.pass(settleTime)
-		s.wantForecast("n1", "is back within 1m20s if n1 dies, without its last writes: usually up to 1m, at most 3m50s")
+		s.wantForecast("n1", "is back within 1m20s if n1 dies, without its last writes: usually up to 1m5s, at most 3m50s")
 		s.wantForecast("n2", "goes on")
 		s.member("proxy", constrained("node.id==n3"))
 		s.pass(settleTime)
@@ -244,16 +244,15 @@ func TestForecast_ofAStoppedStackNeedsTheMajorityToo(t *testing.T) {
 	})
 }
 
-func TestForecast_callsTheDrainOfAStandbysNodePending(t *testing.T) {
+func TestForecast_waitsForANewStandbyAfterTheDrainOfItsNode(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.shop()
 		s.setAvailability("n2", swarmv1.NodeSpec_DRAIN)
-		for range 40 {
-			if o := s.forecast("shop").Without("n1").Obstacle; o != nil && !o.IsPending {
-				s.Fatalf("the obstacle is %+v", o)
-			}
-			s.pass(time.Second / 2)
+		s.pass(2 * time.Second)
+		if o := s.forecast("shop").Without("n1").Obstacle; o == nil || o.IsPending || o.Remedy != "wait for its new standby" {
+			s.Fatalf("the obstacle is %+v", o)
 		}
+		s.pass(settleTime)
 		s.wantForecast("n1", "is back")
 	})
 }

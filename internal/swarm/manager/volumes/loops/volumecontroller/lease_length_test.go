@@ -119,7 +119,7 @@ func TestShortLease_isInTheForecast(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.shortLease()
 		loss := s.forecast("db").Without("n1")
-		if loss.Outage != 38*time.Second || loss.MaxLoss != localvolume.MaxLag(loss.UsualLoss)+15*time.Second {
+		if loss.Outage != 38*time.Second || loss.MaxLoss != localvolume.MaxLag(time.Minute)+15*time.Second {
 			s.Errorf("the database %s", loss.Text())
 		}
 	})

@@ -82,7 +82,7 @@ func TestShortInterval_failsOverFromAnUnchangedCopyUnderANewLeader(t *testing.T)
 	})
 }
 
-func TestShortInterval_outlastsOneSlowRound(t *testing.T) {
+func TestShortInterval_callsASlowRoundAFaultAndLetsItFinish(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.syncedEachSecond()
 		id := records.StandbyOf(s.store.View(), "data").ID
@@ -91,17 +91,62 @@ func TestShortInterval_outlastsOneSlowRound(t *testing.T) {
 			d.volumes["data"] = "a large import"
 			d.roundTime = slow
 		})
-		for began := time.Now(); time.Since(began) < slow+10*time.Second; time.Sleep(time.Second) {
-			if all := records.Standbys(s.store.View()); s.standbyStatus().Stale || len(all) != 1 || all[0].ID != id {
-				s.Fatalf("after %s, the standby is %+v, one of %d", time.Since(began), s.standbyStatus(), len(all))
-			}
-			if time.Since(began) == slow/2 && s.showsFailover() {
-				s.Error("a copy that is too old is shown as one that would take over")
-			}
-		}
-		if !s.showsFailover() {
+		s.pass(slow / 2)
+		s.wantLost("its sync takes too long")
+		s.wantStandbys(slow/2+3*copyTime, "n2 a large import")
+		if !s.showsFailover() || records.StandbyOf(s.store.View(), "data").ID != id {
 			s.Errorf("the next round has not followed at once: %s", s.obstacle())
 		}
+	})
+}
+
+// write changes the data on n1 each second for some time. It adds a delay to each round.
+func (s *swarm) write(length, delay time.Duration) {
+	for end := time.Now().Add(length); time.Now().Before(end); time.Sleep(time.Second) {
+		s.engines.change("n1", func(d *disk) {
+			d.volumes["data"] = time.Now().String()
+			d.roundTime = delay
+		})
+	}
+}
+
+func TestShortInterval_hasTheLossOfItsRoundsAndSaysThatItIsMissed(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		wantLoss := func(when string) {
+			s.Helper()
+			if got := s.takeover().UsualLoss; got != 3*copyTime { // a round, its rest, and the next round
+				s.Errorf("%s, the loss is %s; the ages are %v", when, got, records.StandbyOf(s.store.View(), "data").Ages)
+			}
+		}
+		s.syncedEachSecond()
+		s.write(2*time.Minute, 0)
+		wantLoss("while the data changes")
+		if got := s.standbyWarning(); got != "the standby on n2 keeps missing its interval of 1s: it usually gets 15s old" {
+			s.Errorf("the warning is %q", got)
+		}
+		s.pass(3 * time.Minute)
+		wantLoss("at rest")
+		if got := s.standbyWarning(); got != "" {
+			s.Errorf("at rest, the warning is %q", got)
+		}
+		for range measuredRounds {
+			s.resign()
+			time.Sleep(30 * time.Second)
+			s.lead()
+			s.pass(2 * copyTime)
+		}
+		wantLoss("after some elections")
+	})
+}
+
+// measuredRounds is enough rounds to replace all of localvolume.Standby.Ages.
+const measuredRounds = 5
+
+func TestShortInterval_isNotYetKeptJustAfterItWasAskedFor(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.leasedDatabase()
+		s.setLabel(skeplabel.Standby, "1s")
+		s.wantNoFault(20 * time.Second)
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/dataspec"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/failover"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
 	"github.com/skep/skep/internal/swarm/manager/volumes/loops/precheck"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
@@ -45,6 +46,9 @@ func (e *engines) RenewStandby(
 	})
 	if err := errors.Join(err, failure, backoff.Sleep(ctx, copyTime+delay)); err != nil {
 		return cost, err
+	}
+	if err := e.ProbeStandby(ctx, s); err != nil {
+		return cost, &localvolume.TargetError{Err: err}
 	}
 	err = e.on(s.Node.ID, func(d *disk) {
 		if d.free == 0 {
@@ -78,6 +82,21 @@ func (e *engines) ConfirmStandby(_ context.Context, s *localvolume.Standby, home
 		return false
 	}
 	return e.on(s.Node.ID, func(d *disk) { d.confirmed = s.Time }) == nil
+}
+
+func (e *engines) ProbeStandby(ctx context.Context, s *localvolume.Standby) error {
+	for {
+		changed := e.Changed()
+		var hangs bool
+		if err := e.on(s.Node.ID, func(d *disk) { hangs = d.hangs }); err != nil || !hangs {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
 }
 
 func (e *engines) StandbyTime(_ context.Context, s *localvolume.Standby) (at time.Time, err error) {
@@ -360,4 +379,121 @@ func TestStandby_becomesAnOlderCopyEvenIfTheNewDataHasTheSameToken(t *testing.T)
 			s.Errorf("the older copy has %q", got)
 		}
 	})
+}
+
+func (s *swarm) takeover() failover.Takeover {
+	return failover.CheckTakeovers(s.store.View(), time.Now()).Of("data")
+}
+
+// wantLost checks that the volume data has a stale standby, and an obstacle that is a fault.
+func (s *swarm) wantLost(part string) {
+	s.Helper()
+	if o := s.takeover().Obstacle; o == nil || o.IsPending || !strings.Contains(o.Reason, part) || !s.standbyStatus().Stale {
+		s.Fatalf("the obstacle is %+v, and the warning %q; want %q", o, s.standbyWarning(), part)
+	}
+}
+
+// wantNoFault checks for some time that the volume data has at most a pending obstacle, and at the end that it has none.
+func (s *swarm) wantNoFault(length time.Duration) {
+	s.Helper()
+	for end := time.Now().Add(length); time.Now().Before(end); s.pass(time.Second) {
+		if o := s.takeover().Obstacle; o != nil && !o.IsPending || s.standbyStatus().Stale {
+			s.Fatalf("the obstacle is %+v, and the warning %q", o, s.standbyWarning())
+		}
+	}
+	if why := s.obstacle(); why != "" {
+		s.Fatalf("the obstacle is still %q", why)
+	}
+}
+
+func (s *swarm) setHanging(node string, hangs bool) {
+	s.engines.change(node, func(d *disk) { d.hangs = hangs })
+}
+
+func TestStandby_leavesADiskThatHangsAtAnyInterval(t *testing.T) {
+	for _, interval := range []string{"1s", "1h"} {
+		for _, content := range []string{"rows", "new rows"} {
+			t.Run(interval+" "+content, func(t *testing.T) {
+				inSwarm(t, func(s *swarm) {
+					s.leasedDatabase()
+					s.setLabel(skeplabel.Standby, interval)
+					s.setAvailability("n3", swarmv1.NodeSpec_PAUSE)
+					s.pass(settleTime)
+					s.setHanging("n2", true)
+					s.fill("n1", "data", content)
+					s.pass(50 * time.Second)
+					s.wantLost("node n2 has not written to its disk for 40s")
+					s.setAvailability("n3", swarmv1.NodeSpec_ACTIVE)
+					s.pass(2 * time.Second)
+					s.wantLost("n2")
+					s.wantStandbys(settleTime, "n2 rows", "n3 "+content)
+					s.wantNoFault(3 * time.Minute)
+					s.setHanging("n2", false)
+					s.wantStandbys(settleTime, "n3 "+content)
+				})
+			})
+		}
+	}
+}
+
+func TestStandby_countsAgainOnceItsDiskWorks(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.setAvailability("n3", swarmv1.NodeSpec_PAUSE)
+		s.database("n1", labeled(skeplabel.Standby, "1h"), failingOver)
+		s.setHanging("n2", true)
+		s.pass(5 * time.Minute)
+		s.wantLost("the write hangs")
+		s.setHanging("n2", false)
+		s.pass(10 * time.Second)
+		s.wantNoFault(time.Second)
+	})
+}
+
+func TestFirstCopy_mayTakeAnyTime(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		const long = 15 * time.Minute
+		s.engines.change("n1", func(d *disk) { d.roundTime = long })
+		s.database("n1", labeled(skeplabel.Standby, "1s"), failingOver)
+		s.fill("n1", "data", "new rows")
+		s.wantNoFault(long + time.Minute)
+		if loss := s.takeover().UsualLoss; loss > 3*copyTime {
+			s.Errorf("the loss is %s", loss)
+		}
+	})
+}
+
+func TestFirstCopy_withoutProgressIsAFaultAndGoesToAnotherNode(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.setHanging("n2", true)
+		s.setHanging("n3", true)
+		s.database("n1", withStandby(), failingOver)
+		s.pass(time.Minute)
+		s.wantLost("has not written to its disk")
+		s.setHanging("n3", false)
+		s.wantStandbys(settleTime, "n3 rows")
+		s.wantNoFault(time.Second)
+	})
+}
+
+func TestStandby_hasNoProblemSoonAfterItsCauseHasEnded(t *testing.T) {
+	for name, fail := range map[string]func(*disk, bool){
+		"a silent node": func(d *disk, fails bool) { d.silent = fails },
+		"no image":      func(d *disk, fails bool) { d.lacksImage = fails },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSwarm(t, func(s *swarm) {
+				s.database("n1", withStandby())
+				s.engines.change("n2", func(d *disk) { fail(d, true) })
+				for s.standbyWarning() == "" {
+					s.pass(time.Second)
+				}
+				s.pass(2 * copyTime)
+				s.engines.change("n2", func(d *disk) { fail(d, false) })
+				s.pass(settleTime)
+				if got := s.standbyWarning(); got != "" {
+					s.Errorf("the warning is %q", got)
+				}
+			})
+		})
+	}
 }
