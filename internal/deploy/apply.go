@@ -56,6 +56,9 @@ func (d *Deployment) change(ctx context.Context) (history.Outcome, error) {
 		if err := d.renewLogins(ctx, forward.steps); err != nil {
 			return err
 		}
+		if err := d.recordDependencies(ctx, forward.steps); err != nil {
+			return err
+		}
 		if err := d.createObjects(ctx); err != nil {
 			return err
 		}

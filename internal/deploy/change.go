@@ -102,6 +102,22 @@ func (d *Deployment) renewLogins(ctx context.Context, steps []*step) error {
 	return nil
 }
 
+// recordDependencies stores the dependencies of the services that the plan keeps. That replaces no task, and runs no job.
+func (d *Deployment) recordDependencies(ctx context.Context, steps []*step) error {
+	for _, s := range steps {
+		if !s.RecordsDependencies {
+			continue
+		}
+		err := d.edit(ctx, s, func(spec *swarm.ServiceSpec) { plan.SetDependsOn(spec, s.Spec.Labels[skeplabel.DependsOnLabel]) })
+		if errdefs.IsPermissionDenied(err) { // the plan cannot foresee every refusal
+			d.warn(s, []string{"it keeps its stored dependencies: " + err.Error()})
+		} else if err != nil {
+			return fmt.Errorf("store the dependencies of service %s: %w", s.Name, err)
+		}
+	}
+	return nil
+}
+
 // keepsRegistry reports whether the deployed image of a service is from the same registry as the planned one. A deployer
 // can choose the deployed image, and must not get an admin's login to another registry that way.
 func keepsRegistry(s *plan.Service) bool {

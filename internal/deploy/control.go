@@ -15,7 +15,6 @@ import (
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
 	"github.com/skep/skep/internal/lib/lists"
-	"github.com/skep/skep/internal/swarm/model/history"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
@@ -38,7 +37,7 @@ func (in Selection) has(name string) bool {
 	return (len(in.Services) == 0 || slices.Contains(in.Services, name)) && !slices.Contains(in.Except, name)
 }
 
-// Stop stops services, each before those that it waits for.
+// Stop stops services, each before those that it depends on.
 func Stop(ctx context.Context, cfg Config, in Selection) error {
 	return control(ctx, cfg, in, func(ctx context.Context, d *Deployment) error {
 		if !d.state.Skep {
@@ -48,7 +47,7 @@ func Stop(ctx context.Context, cfg Config, in Selection) error {
 	})
 }
 
-// Start starts the services that were stopped, and those that they wait for.
+// Start starts the services that were stopped, and those that they depend on.
 func Start(ctx context.Context, cfg Config, in Selection) error {
 	return control(ctx, cfg, in, func(ctx context.Context, d *Deployment) error {
 		if err := d.checkReplicas(in); err != nil {
@@ -88,7 +87,7 @@ func control(ctx context.Context, cfg Config, in Selection, do func(context.Cont
 	}
 	d.state = &plan.State{Target: target}
 	return d.inTurn(ctx, func(ctx context.Context) error {
-		if err := d.read(ctx, d.readServices); err != nil {
+		if err := d.readDeployed(ctx); err != nil {
 			return err
 		}
 		for _, name := range in.Services {
@@ -96,51 +95,44 @@ func control(ctx context.Context, cfg Config, in Selection, do func(context.Cont
 				return fmt.Errorf("service %s was removed meanwhile", name)
 			}
 		}
-		release, err := d.lastRelease(ctx)
-		if err != nil {
-			return err
-		}
-		d.Plan.Services = d.deployedServices(release)
+		d.Plan.Services = d.deployedServices()
 		return do(ctx, d)
 	})
 }
 
-// lastRelease returns the newest deploy that has succeeded. It is empty if the history has none.
-func (d *Deployment) lastRelease(ctx context.Context) (history.Release, error) {
-	if err := d.read(ctx, d.readHistory); err != nil || d.state.History == nil {
-		return history.Release{}, err
+// readDeployed reads the services and the history into the state.
+func (d *Deployment) readDeployed(ctx context.Context) error {
+	if err := d.read(ctx, d.readServices, d.readHistory); err != nil {
+		return err
 	}
-	deploys := d.state.History.Deploys
-	i := slices.IndexFunc(deploys, func(entry history.Deploy) bool { return entry.Outcome == history.OK })
-	if i < 0 {
-		return history.Release{}, nil
-	}
-	return d.api.Release(ctx, d.stack.Name, deploys[i].Number)
+	return d.addReleasedDependencies(ctx)
 }
 
-// deployedServices returns the services of the stack, each after those that it depends on. The label skep.after has the
-// dependencies with a condition, and only the release has those of a plain depends_on.
-func (d *Deployment) deployedServices(release history.Release) (all []*plan.Service) {
+// deployedServices returns the services of the stack, each after those that it depends on.
+func (d *Deployment) deployedServices() (all []*plan.Service) {
 	for _, name := range slices.Sorted(maps.Keys(d.state.Deployed)) {
 		old := &d.state.Services[slices.IndexFunc(d.state.Services, func(s swarm.Service) bool { return s.Spec.Name == name })]
 		if old.Spec.Labels[skeplabel.OneOff] != "" {
 			continue
 		}
-		s := &plan.Service{Name: name, Action: plan.Keep, Job: stack.IsJob(old.Spec), Spec: old.Spec, Old: old}
-		for _, other := range skeplabel.AfterOf(&swarmv1.Annotations{Labels: old.Spec.Labels}) {
-			if _, isShort := d.state.Deployed[d.stack.Name+"_"+other]; isShort {
-				other = d.stack.Name + "_" + other
-			}
-			s.After = append(s.After, other)
-		}
-		for _, released := range release.Services {
-			if released.Spec.Name == name {
-				s.After = lists.AppendNew(s.After, released.After...)
-			}
-		}
-		all = append(all, s)
+		after := dependenciesAmong(d.state.Deployed, old.Spec)
+		all = append(all, &plan.Service{Name: name, Action: plan.Keep, Job: stack.IsJob(old.Spec), After: after, Spec: old.Spec, Old: old})
 	}
 	return inOrder(all)
+}
+
+// dependenciesAmong returns the full names of those dependencies of a spec that are keys of services.
+func dependenciesAmong[V any](services map[string]V, spec swarm.ServiceSpec) (names []string) {
+	exists := func(name string) bool {
+		_, found := services[name]
+		return found
+	}
+	for _, dependency := range skeplabel.DependenciesOf(&swarmv1.Annotations{Labels: spec.Labels}) {
+		if name, found := dependency.Find(spec.Labels[stack.Label], exists); found {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // checkReplicas returns an error if a service that the user has named was scaled to 0, or if all services were, so that nothing
@@ -162,7 +154,7 @@ func (d *Deployment) checkReplicas(in Selection) error {
 	return nil
 }
 
-// withDependencies adds the stopped services that the selected ones wait for, directly or not.
+// withDependencies adds the stopped services that the selected ones depend on, directly or not.
 func (d *Deployment) withDependencies(in Selection) Selection {
 	if len(in.Services) == 0 {
 		return in
@@ -183,19 +175,21 @@ func (d *Deployment) withDependencies(in Selection) Selection {
 
 type changeFunc = func(context.Context, *step) (progress.Change, error)
 
-// stepsFor returns a step for each selected service, after those that it waits for. changeOf may return nil.
+// stepsFor returns a step for each selected service, after those that it depends on, also by way of services that are
+// not selected. changeOf may return nil.
 func (d *Deployment) stepsFor(in Selection, changeOf func(*plan.Service) changeFunc) (steps []*step) {
+	standsFor := map[string][]*step{} // the step of a service, or else those before it
 	for _, service := range d.Plan.Services {
-		if !in.has(service.Name) {
-			continue
+		var after []*step
+		for _, name := range service.After {
+			after = lists.AppendNew(after, standsFor[name]...)
 		}
-		s := &step{Service: service, change: changeOf(service)}
-		for _, earlier := range steps {
-			if slices.Contains(service.After, earlier.Name) {
-				s.after = append(s.after, earlier)
-			}
+		standsFor[service.Name] = after
+		if in.has(service.Name) {
+			s := &step{Service: service, after: after, change: changeOf(service)}
+			standsFor[service.Name] = []*step{s}
+			steps = append(steps, s)
 		}
-		steps = append(steps, s)
 	}
 	return steps
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/model/history"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // ErrNoHistory is returned for Docker's swarm mode.
@@ -118,7 +117,8 @@ func changesOf(p *plan.Plan) (changes []history.Change) {
 	return changes
 }
 
-// orderOf returns history.End.Services. It leaves out the jobs that run once, and keeps the order that they imply.
+// orderOf returns history.End.Services, the order of a rollback. It leaves out the jobs that run once, and keeps the order
+// that they imply.
 func orderOf(p *plan.Plan) map[string][]string {
 	order, beforeJob := map[string][]string{}, map[string][]string{}
 	for _, s := range inOrder(slices.Concat(p.Services, p.LeftOut)) {
@@ -229,21 +229,20 @@ func Restore(ctx context.Context, cfg Config, snapshots map[string]string, resto
 	return do(ctx)
 }
 
-// awaitRestored treats the stack's services as a deploy that has been sent. The managers start them in order.
+// awaitRestored treats the stack's services as a deploy that has been sent. Each is judged only once its
+// dependencies are ready, because the managers hold back only those that await them.
 func (d *Deployment) awaitRestored(ctx context.Context, id string) error {
-	if err := d.read(ctx, d.readHistory, d.readServices); err != nil {
+	if err := d.readDeployed(ctx); err != nil {
 		return fmt.Errorf("the stack %s is restored, but its services cannot be listed: %w", d.stack.Name, err)
 	}
 	d.Plan = &plan.Plan{Stack: d.stack.Name, Changes: true}
-	r := &rollout{Deployment: d}
-	sendNothing := func(context.Context, *step) (progress.Change, error) { return progress.Deployed, nil }
-	for _, name := range slices.Sorted(maps.Keys(d.state.Deployed)) {
-		if spec := d.state.Deployed[name]; spec.Labels[skeplabel.OneOff] == "" {
-			s := &plan.Service{Name: name, Action: history.RestoreAction, Spec: spec, Fields: []plan.Field{{Path: "snapshot " + id}}}
-			d.Plan.Services = append(d.Plan.Services, s)
-			r.steps = append(r.steps, &step{Service: s, change: sendNothing})
-		}
+	d.Plan.Services = d.deployedServices()
+	for _, s := range d.Plan.Services {
+		s.Action = history.RestoreAction
+		s.Fields = []plan.Field{{Path: "snapshot " + id}}
 	}
+	sendNothing := func(context.Context, *step) (progress.Change, error) { return progress.Deployed, nil }
+	r := &rollout{Deployment: d, steps: d.stepsFor(Selection{}, func(*plan.Service) changeFunc { return sendNothing })}
 	end := d.begin(ctx)
 	err := d.withTimeout(ctx, r.run)
 	if ctx.Err() == nil {

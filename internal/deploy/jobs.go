@@ -7,10 +7,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/deploy/progress"
 	"github.com/skep/skep/internal/deploy/stack"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // awaitedRun returns why a step has to wait, or "". A step that stops tasks waits for the run of its own job, and for
@@ -72,9 +70,7 @@ func (r *rollout) neededBy(name string, snapshots map[string]progress.Snapshot) 
 				add(planned.After...)
 			}
 		}
-		for _, other := range skeplabel.AfterOf(&swarmv1.Annotations{Labels: snapshots[needed[i]].Service.Spec.Labels}) {
-			add(other, r.Plan.Stack+"_"+other)
-		}
+		add(dependenciesAmong(snapshots, snapshots[needed[i]].Service.Spec)...)
 	}
 	return needed
 }

@@ -132,7 +132,7 @@ func New(want *stack.Stack, have *State, prune bool) (*Plan, error) {
 		slices.ContainsFunc(p.Volumes, func(v Volume) bool { return v.ChosenID != "" }) ||
 		slices.ContainsFunc(p.Networks, func(n Network) bool { return n.Action != Keep }) ||
 		slices.ContainsFunc(p.Contents, func(c Content) bool { return c.Action != Keep }) ||
-		slices.ContainsFunc(p.Services, func(s *Service) bool { return s.Action != Keep })
+		slices.ContainsFunc(p.Services, (*Service).isChanged)
 	return p.Plan, errors.Join(p.problems...)
 }
 

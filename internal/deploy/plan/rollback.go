@@ -27,7 +27,9 @@ func NewRollback(name string, release *history.Release, have *State) (*Plan, err
 	p.Restores, p.Notes = release.Number, append(p.Notes, release.Notes...)
 	release = withoutJobs(*release)
 	for _, s := range release.Services {
-		p.want.Services = append(p.want.Services, &stack.Service{Spec: clone(s.Spec), After: s.After})
+		spec := clone(s.Spec)
+		release.AddDependencies(spec.Name, spec.Labels)
+		p.want.Services = append(p.want.Services, &stack.Service{Spec: spec, After: s.After})
 	}
 	for _, s := range p.want.Services {
 		p.restore(&draft{Service: s, old: p.existing(s.Spec.Name)}, release.Versions)
@@ -46,7 +48,7 @@ func NewRollback(name string, release *history.Release, have *State) (*Plan, err
 	p.noteUnrestored()
 	p.note("data does not go back, and no migration is undone")
 	p.checkRole()
-	p.Changes = slices.ContainsFunc(p.Services, func(s *Service) bool { return s.Action != Keep })
+	p.Changes = slices.ContainsFunc(p.Services, (*Service).isChanged)
 	return p.Plan, errors.Join(p.problems...)
 }
 

@@ -38,6 +38,8 @@ type Service struct {
 	StaysUp bool `json:",omitempty"`
 	// Starts is set if a user has stopped the service, and the update ends that.
 	Starts bool `json:",omitempty"`
+	// RecordsDependencies is set if the service is kept, and only gets the skeplabel.DependsOnLabel of Spec.
+	RecordsDependencies bool `json:",omitempty"`
 	// Stopped is set if the tasks are replaced only because a replica has stopped.
 	Stopped bool     `json:",omitempty"`
 	Fields  []Field  `json:",omitempty"`
@@ -80,6 +82,7 @@ func (p *planner) planServices() {
 		if err != nil {
 			p.refuse("service %s: %s", s.Spec.Name, message(err))
 		}
+		p.planDependencies(planned, s.Spec.Labels[skeplabel.DependsOnLabel])
 		if planned.Action == Create || planned.Action == Update {
 			planned.reserve(p.namesToReserve(s))
 			delete(planned.Spec.Labels, skeplabel.LinkedLabel)
@@ -115,6 +118,7 @@ func (p *planner) planService(want *stack.Service) (*Service, error) {
 	}
 	s.keepReserved(p.namesToReserve(want))
 	s.keepLinked()
+	s.keepDependencies()
 	p.setReferences(s.Spec.TaskTemplate.ContainerSpec)
 	if err := p.setImage(s, want); err != nil {
 		return s, err

@@ -174,6 +174,8 @@ func (s *Service) summary() string {
 		return fmt.Sprintf("%s (%s), after %s", name, s.Spec.TaskTemplate.ContainerSpec.Image, words.List(s.After))
 	case s.Action == Create:
 		return fmt.Sprintf("%s (%s)", name, s.Spec.TaskTemplate.ContainerSpec.Image)
+	case s.RecordsDependencies:
+		return name + ": " + s.recordText()
 	case s.Action == Keep, s.Action == Remove:
 		return name
 	case stack.IsScaledToZero(s.Spec):

@@ -111,6 +111,7 @@ func (w *workload) service() *Service {
 		w.refuse("a job has no update_config and no rollback_config", "deploy")
 	}
 	after := w.dependencies()
+	w.recordDependencies(after)
 	return &Service{
 		Binds: w.binds, RestartsWith: w.restartsWith(),
 		Spec: w.spec, After: after, Built: built, KeepsImage: w.PullPolicy == types.PullPolicyMissing, Manual: w.isManual(),
@@ -298,8 +299,8 @@ func (w *workload) writesToMount() bool {
 	})
 }
 
-// dependencies returns the services that are deployed before this one. Those with a condition that also has to
-// hold later, such as after a reboot, go into the label skep.after.
+// dependencies returns the services that are deployed before this one. The loader has added links to depends_on. Those
+// with a condition that also has to hold later, such as after a reboot, go into the label skep.after.
 func (w *workload) dependencies() (after []string) {
 	for _, name := range slices.Sorted(maps.Keys(w.DependsOn)) {
 		other, dependency := w.others[name], w.DependsOn[name]
@@ -323,6 +324,16 @@ func (w *workload) dependencies() (after []string) {
 		}
 	}
 	return after
+}
+
+// recordDependencies stores the dependencies in the service, for the commands that have no files.
+func (w *workload) recordDependencies(names []string) {
+	if !w.target.Skep {
+		return // Docker's managers would run a job again for a new label
+	}
+	for _, name := range names {
+		skeplabel.AddDependency(w.spec.Labels, strings.TrimPrefix(name, w.scoped("")))
+	}
 }
 
 // preStartJobs returns a job for each entry of pre_start, and makes the workload depend on the last one.
