@@ -88,7 +88,10 @@ func testsBySchedule(s *swarm) {
 func failsTestOnBadData(s *swarm) {
 	const fault = "The snapshot of stack blog has failed its test"
 	s.Run("docker service create -d --name blog_check -l com.docker.stack.namespace=blog --restart-condition on-failure " +
-		"--restart-delay 1s --mount src=blog_named,dst=/named tiny:1 tiny cat /named/row")
+		"--restart-delay 1s --restart-max-attempts 1 --mount src=blog_named,dst=/named tiny:1 tiny cat /named/row")
+	web := s.Run("docker service ps -q blog_web")
+	s.want(s.Run("cd blog && $SKEP deploy -f compose.yaml -f cache.yaml"), "blog_web: only records that it depends on cache")
+	s.want(s.Run("docker service ps -q blog_web"), "^"+web+"$")
 	s.Until("docker service ps blog_check | grep Complete")
 	s.Run(tiny("blog", "remove /named/row"))
 	s.snapshot("n1", "create blog")
@@ -97,10 +100,10 @@ func failsTestOnBadData(s *swarm) {
 	s.wantNo(s.Run("$SKEP doctor || true"), "no such file")
 
 	s.Run("docker service update -d --label-add skep.snapshot-test=false blog_check")
-	s.want(s.snapshot("n3", "test blog"), "has passed in", "Only kept running.*: web")
+	s.want(s.snapshot("n3", "test blog"), "has passed in", "Only kept running.*: cache and web")
 	s.Until("$SKEP doctor --json >report; grep -q Findings report && ! grep '" + fault + "' report")
 	s.wantNoTest()
-	s.Run("docker service rm blog_check")
+	s.Run("docker service rm blog_check blog_cache")
 	s.write("blog", "saved", "named")
 }
 

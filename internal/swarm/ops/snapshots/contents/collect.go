@@ -62,6 +62,7 @@ func Collect(v *store.View, stack string, survey Survey) (*Collection, error) {
 		}
 		addService(v, m.Objects.StoreSnapshot, s)
 	}
+	addReleasedDependencies(v, m)
 	c := &Collection{Manifest: m}
 	if err := c.addData(v, survey); err != nil {
 		return nil, err

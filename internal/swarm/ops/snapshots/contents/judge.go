@@ -2,6 +2,7 @@ package contents
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -19,8 +20,9 @@ const (
 	startLimit = 10 * time.Minute
 	// settleTime is how long they must all keep working.
 	settleTime = 10 * time.Second
-	// maxFailures is how often the tasks of one service may fail.
-	maxFailures = 3
+	// A service whose restart policy has no limit is given up once it has failed minFailures times, over at least retryTime.
+	minFailures = 3
+	retryTime   = time.Minute
 )
 
 // Judge follows the services of a test, until they work or one has failed.
@@ -31,10 +33,16 @@ type Judge struct {
 	Began time.Time
 
 	// failed has the tasks that have failed, in the order in which they were seen. The store keeps only the last few.
-	failed []*swarmv1.Task
+	failed []failure
 	// excused is how many of them failed while another service was in its first start.
 	excused      int
 	workingSince time.Time
+}
+
+// failure is a task that has failed, with the time at which the judge saw that.
+type failure struct {
+	task *swarmv1.Task
+	seen time.Time
 }
 
 // Verdict is the state of a test.
@@ -60,10 +68,10 @@ func (j *Judge) Observe(v *store.View, now time.Time) Verdict {
 	var verdict Verdict
 	var waiting []*swarmv1.Service
 	for _, s := range services {
-		j.noteFailures(v, s)
+		hasFailed := j.noteFailures(v, s, now) // its next task may run already
 		switch replicas := s.GetSpec().GetReplicated().GetReplicas(); {
 		case replicas == 0:
-		case j.countWorking(v, s, now) < replicas:
+		case hasFailed, j.countWorking(v, s, now) < replicas:
 			waiting = append(waiting, s)
 		case tasks.Ready(newestTask(v, s)), hasDoneItsWork(s, newestTask(v, s)):
 			verdict.Ready = append(verdict.Ready, j.shortName(s))
@@ -86,13 +94,16 @@ func (j *Judge) shortName(s *swarmv1.Service) string {
 	return strings.TrimPrefix(nameOf(s), j.Test+"_")
 }
 
-func (j *Judge) noteFailures(v *store.View, s *swarmv1.Service) {
+// noteFailures records the new failures of a service, and reports whether there are any.
+func (j *Judge) noteFailures(v *store.View, s *swarmv1.Service, now time.Time) bool {
+	known := len(j.failed)
 	for t := range v.Tasks.ByService(s.GetId()) {
-		isKnown := slices.ContainsFunc(j.failed, func(known *swarmv1.Task) bool { return known.GetId() == t.GetId() })
+		isKnown := slices.ContainsFunc(j.failed, func(f failure) bool { return f.task.GetId() == t.GetId() })
 		if tasks.EndedItself(t) && !hasDoneItsWork(s, t) && !isKnown {
-			j.failed = append(j.failed, t)
+			j.failed = append(j.failed, failure{task: t, seen: now})
 		}
 	}
+	return len(j.failed) > known
 }
 
 // hasDoneItsWork reports whether a task has ended well, in a service that is meant to end.
@@ -134,16 +145,13 @@ func (j *Judge) judgeWaiting(v *store.View, waiting []*swarmv1.Service, now time
 	}
 	isLate := now.Sub(j.Began) > startLimit
 	for _, first := range j.failed {
-		s := v.Services.Get(first.GetServiceId())
+		s := v.Services.Get(first.task.GetServiceId())
 		if !slices.Contains(waiting, s) {
 			continue
 		}
-		failures := failuresOf(s, j.failed)
-		isGivenUp := slices.ContainsFunc(tasks.NotReplaced(s, v.Tasks.ByService(s.GetId()), v.Nodes.Get), func(t *swarmv1.Task) bool {
-			return !tasks.Wanted(t) && !hasDoneItsWork(s, t)
-		})
-		if isLate || !isStarting && isGivenUp || len(failuresOf(s, j.failed[j.excused:])) >= maxFailures {
-			last := failures[len(failures)-1]
+		if isLate || !isStarting && isOutOfRestarts(v, s) || keepsFailing(s, failuresOf(s, j.failed[j.excused:])) {
+			failures := failuresOf(s, j.failed)
+			last := failures[len(failures)-1].task
 			return Verdict{IsDone: true, Culprit: last, Err: fmt.Errorf("the service %s fails on the restored data: %s", j.shortName(s), stateOf(last))}
 		}
 	}
@@ -157,8 +165,39 @@ func (j *Judge) judgeWaiting(v *store.View, waiting []*swarmv1.Service, now time
 	return Verdict{IsDone: true, Culprit: t, Err: err}
 }
 
-func failuresOf(s *swarmv1.Service, failed []*swarmv1.Task) []*swarmv1.Task {
-	return slices.DeleteFunc(slices.Clone(failed), func(t *swarmv1.Task) bool { return t.GetServiceId() != s.GetId() })
+// isOutOfRestarts reports whether a replica has failed, and the restart policy allows it no further task. A replica is
+// also without a task during the restart delay.
+func isOutOfRestarts(v *store.View, s *swarmv1.Service) bool {
+	policy := s.GetSpec().GetTask().GetRestart()
+	return slices.ContainsFunc(tasks.NotReplaced(s, v.Tasks.ByService(s.GetId()), v.Nodes.Get), func(t *swarmv1.Task) bool {
+		hasFailed := tasks.EndedItself(t) && !hasDoneItsWork(s, t)
+		return hasFailed && extension.NotesOf(t).Restarts >= restartLimit(policy)
+	})
+}
+
+const unlimited = math.MaxUint64
+
+// restartLimit returns how often a policy restarts a replica in all. With a window, attempts expire, so there is no limit.
+func restartLimit(policy *swarmv1.RestartPolicy) uint64 {
+	switch {
+	case policy != nil && policy.GetCondition() == swarmv1.RestartPolicy_NONE:
+		return 0
+	case policy.GetMaxAttempts() == 0, policy.GetWindow().AsDuration() > 0:
+		return unlimited
+	}
+	return policy.GetMaxAttempts()
+}
+
+// keepsFailing reports whether a service that may restart for ever has had its time.
+func keepsFailing(s *swarmv1.Service, failures []failure) bool {
+	if restartLimit(s.GetSpec().GetTask().GetRestart()) != unlimited || len(failures) < minFailures {
+		return false
+	}
+	return failures[len(failures)-1].seen.Sub(failures[0].seen) >= retryTime
+}
+
+func failuresOf(s *swarmv1.Service, failed []failure) []failure {
+	return slices.DeleteFunc(slices.Clone(failed), func(f failure) bool { return f.task.GetServiceId() != s.GetId() })
 }
 
 // newestTask returns the last task that a service has got, or nil.

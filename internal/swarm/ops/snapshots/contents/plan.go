@@ -100,6 +100,7 @@ func (p *Plan) addStack(m *catalog.Manifest, as string, node *swarmv1.Node) {
 	for _, s := range m.Objects.GetServices() {
 		p.Images[s] = m.Images[nameOf(s)]
 	}
+	addDeployedDependencies(p.view, m)
 	if skeplabel.IsTestStack(as) {
 		p.chooseTested(m)
 	}
@@ -272,17 +273,7 @@ func (p *Plan) skipJobs(m *catalog.Manifest, s *swarmv1.Service) {
 		s.GetSpec().GetReplicatedJob().TotalCompletions = 0
 		p.say("job %s does not run", nameOf(s))
 	}
-	setAfter(s, slices.DeleteFunc(skeplabel.AfterOf(s.GetSpec().GetAnnotations()), func(name string) bool {
-		return runsOnce(cmp.Or(named(m.Objects.GetServices(), stackOf(s)+"_"+name), named(m.Objects.GetServices(), name)))
-	}))
-}
-
-func setAfter(s *swarmv1.Service, names []string) {
-	if len(names) == 0 {
-		delete(labelsOf(s), skeplabel.After)
-	} else if !slices.Equal(names, skeplabel.AfterOf(s.GetSpec().GetAnnotations())) {
-		labelsOf(s)[skeplabel.After] = strings.Join(names, ",")
-	}
+	keepAwaiting(m, s, func(other *swarmv1.Service) bool { return !runsOnce(other) })
 }
 
 var namesMachine = regexp.MustCompile(`(?i)^\s*node\.(hostname|id|ip)\s*==`)

@@ -148,19 +148,17 @@ func (p *Plan) isolateLabels(m *catalog.Manifest, s *swarmv1.Service) {
 	a := s.GetSpec().GetAnnotations()
 	needed := []string{
 		swarmv1.LabelStack, skeplabel.Compose, skeplabel.Data, skeplabel.Expose, skeplabel.LocalImage, skeplabel.SharedData,
-		skeplabel.VolumePolicy, string(skeplabel.DataPaths), string(skeplabel.MachinePaths),
+		skeplabel.VolumePolicy, skeplabel.DependsOnLabel, string(skeplabel.DataPaths), string(skeplabel.MachinePaths),
 	}
 	if options := skeplabel.RunOf(a); options == nil || len(options.NeedingAdmin()) == 0 {
 		needed = append(needed, skeplabel.Run)
 	} else {
 		p.say("service %s does not get the options %s", r.rename(nameOf(s)), a.GetLabels()[skeplabel.Run])
 	}
+	keepAwaiting(m, s, func(other *swarmv1.Service) bool { return other != nil && !tasks.IsJob(other) })
 	var after []string
 	for _, name := range skeplabel.AfterOf(a) {
-		name = strings.TrimPrefix(name, r.from+"_")
-		if other := named(m.Objects.GetServices(), r.from+"_"+name); other != nil && !tasks.IsJob(other) {
-			after = append(after, name)
-		}
+		after = append(after, strings.TrimPrefix(name, r.from+"_"))
 	}
 	maps.DeleteFunc(a.Labels, func(name, _ string) bool { return !slices.Contains(needed, name) })
 	a.Labels[rehearsalLabel] = r.from

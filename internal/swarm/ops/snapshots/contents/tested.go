@@ -21,7 +21,7 @@ import (
 // their specs and images are checked too.
 
 // chooseTested leaves replicas only to the services that write to saved data, to those that ask for the test, and to the
-// services that all these wait for.
+// services that all these depend on.
 func (p *Plan) chooseTested(m *catalog.Manifest) {
 	var saved []string
 	for _, home := range m.Homes {
@@ -34,7 +34,7 @@ func (p *Plan) chooseTested(m *catalog.Manifest) {
 	for _, s := range m.Objects.GetServices() {
 		writes := slices.ContainsFunc(localvolume.MountsOfSlots(s), func(mount localvolume.Mount) bool { return mount.Writes && isSaved(mount) })
 		isWanted := writes && !tasks.IsJob(s) || p.testLabel(s) == "true"
-		if isWanted && p.testLabel(s) != "false" && (tasks.IsGlobal(s) || s.GetSpec().GetReplicated().GetReplicas() > 0) {
+		if isWanted && (tasks.IsGlobal(s) || s.GetSpec().GetReplicated().GetReplicas() > 0) {
 			p.addNeeded(isNeeded, m, s)
 		}
 	}
@@ -58,9 +58,7 @@ func (p *Plan) chooseTested(m *catalog.Manifest) {
 		containerOf(s).StopGracePeriod = durationpb.New(time.Second) // its data is deleted anyway
 	}
 	for _, s := range m.Objects.GetServices() {
-		setAfter(s, slices.DeleteFunc(skeplabel.AfterOf(s.GetSpec().GetAnnotations()), func(name string) bool {
-			return savedService(m, name).GetSpec().GetReplicated().GetReplicas() == 0
-		}))
+		keepAwaiting(m, s, func(other *swarmv1.Service) bool { return other.GetSpec().GetReplicated().GetReplicas() > 0 })
 	}
 }
 
@@ -81,20 +79,15 @@ func (p *Plan) testLabel(s *swarmv1.Service) string {
 	return labelsOf(cmp.Or(p.view.Services.ByName(nameOf(s)), s))[skeplabel.SnapshotTest]
 }
 
-// addNeeded adds a service, and all that it waits for, also through jobs.
+// addNeeded adds a service, and all that it depends on, also through jobs.
 func (p *Plan) addNeeded(isNeeded map[*swarmv1.Service]bool, m *catalog.Manifest, s *swarmv1.Service) {
 	if s == nil || isNeeded[s] || p.testLabel(s) == "false" {
 		return
 	}
 	isNeeded[s] = true
-	for _, name := range skeplabel.AfterOf(s.GetSpec().GetAnnotations()) {
-		p.addNeeded(isNeeded, m, savedService(m, name))
+	for _, d := range skeplabel.DependenciesOf(s.GetSpec().GetAnnotations()) {
+		p.addNeeded(isNeeded, m, savedService(m, d))
 	}
-}
-
-// savedService returns the service that a name in the label skep.after means, or nil if it is not in the stack.
-func savedService(m *catalog.Manifest, name string) *swarmv1.Service {
-	return named(m.Objects.GetServices(), m.Stack+"_"+strings.TrimPrefix(name, m.Stack+"_"))
 }
 
 // yieldRoom makes the services of a test the last in line. The scheduler has chosen nodes that have room for their

@@ -2,10 +2,13 @@ package contents_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -145,16 +148,66 @@ func TestJudge_letsAnApplicationFailWhileItsDatabaseRecovers(t *testing.T) {
 	tr.want(10*time.Second, "works")
 }
 
-func TestJudge_namesTheServiceThatFailsSoonAfterEachStart(t *testing.T) {
+func TestJudge_namesTheServiceThatKeepsFailingForAMinute(t *testing.T) {
 	tr := newTrial(t)
 	tr.replace("test-web", swarmv1.TaskState_RUNNING, extension.Ready.Message())
-	for _, want := range []string{"waits", "waits", "the service db fails on the restored data: exit 2"} {
+	for _, want := range append(slices.Repeat([]string{"waits"}, 7), "the service db fails on the restored data: exit 2") {
 		tr.replace("test-db", swarmv1.TaskState_RUNNING, extension.Started.Message())
 		tr.want(0, "waits")
 		tr.want(9*time.Second, "waits")
 		tr.replace("test-db", swarmv1.TaskState_FAILED, "exit 2")
 		tr.want(0, want)
 	}
+}
+
+// awaitRestart lets a task of db fail after some restarts. The managers have seen that, and have not replaced it yet.
+func (tr *trial) awaitRestart(restarts uint64) {
+	tr.replace("test-db", swarmv1.TaskState_FAILED, "exit 1")
+	tr.change(func(tx *store.Tx) error {
+		task := store.Copy(tx.Tasks.Get(fmt.Sprint(tr.tasks)))
+		task.DesiredState = swarmv1.TaskState_SHUTDOWN
+		extension.SetNotes(task, extension.TaskNotes{Restarts: restarts})
+		return tx.Update(task)
+	})
+}
+
+func TestJudge_givesAServiceTheRestartsOfItsPolicy(t *testing.T) {
+	for name, test := range map[string]struct {
+		policy   *swarmv1.RestartPolicy
+		restarts uint64
+	}{
+		"none":          {&swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_NONE}, 0},
+		"five attempts": {&swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_ON_FAILURE, MaxAttempts: 5}, 5},
+		"the default":   {nil, 2},
+		"a window":      {&swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_ANY, MaxAttempts: 1, Window: durationpb.New(time.Second)}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tr := newTrial(t)
+			tr.change(func(tx *store.Tx) error {
+				db := proto.CloneOf(tx.Services.Get("test-db"))
+				db.Spec.Task.Restart = test.policy
+				return tx.Update(db)
+			})
+			tr.replace("test-web", swarmv1.TaskState_RUNNING, extension.Ready.Message())
+			for restarts := range test.restarts {
+				tr.awaitRestart(restarts)
+				tr.want(40*time.Second, "waits")
+			}
+			tr.awaitRestart(test.restarts)
+			tr.want(40*time.Second, "the service db fails")
+		})
+	}
+}
+
+func TestJudge_countsAFailureWhoseReplacementRunsAlready(t *testing.T) {
+	tr := newTrial(t)
+	tr.replace("test-db", swarmv1.TaskState_RUNNING, extension.Started.Message())
+	tr.replace("test-web", swarmv1.TaskState_RUNNING, extension.Ready.Message())
+	tr.want(0, "waits")
+	tr.put(&swarmv1.Task{}, `id: "crashed" service_id: "test-db" slot: 1 desired_state: SHUTDOWN status {state: FAILED}`)
+	tr.want(10*time.Second, "waits")
+	tr.want(time.Second, "waits")
+	tr.want(10*time.Second, "works")
 }
 
 func TestJudge_wantsAPortOnlyIfProductionOpensOne(t *testing.T) {

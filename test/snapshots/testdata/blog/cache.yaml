@@ -1,0 +1,6 @@
+services:
+  web:
+    depends_on: [cache]
+  cache:
+    image: tiny:1
+    command: tiny sleep
