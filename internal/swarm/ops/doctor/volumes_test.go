@@ -3,6 +3,7 @@ package doctor_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -60,6 +61,35 @@ func withStandby(lacksData bool) func(*swarm) {
 	}
 }
 
+// withSlowStandby is like withStandby for a recent standby whose rounds take most of its interval.
+func withSlowStandby(s *swarm) {
+	withStandby(false)(s)
+	can := extension.Capabilities{Skep: true, EngineAPI: "full", MovesVolumes: true, Networks: true}
+	err := s.store.Update(s.t.Context(), func(tx *store.Tx) error {
+		for _, id := range []string{"id4", "id5"} {
+			n := proto.CloneOf(tx.Nodes.Get(id))
+			n.Description.Engine = &swarmv1.EngineDescription{Plugins: can.Plugins()}
+			if err := tx.Update(n); err != nil {
+				return err
+			}
+		}
+		r := records.Get(tx.View, "data")
+		r.Created = true
+		r.Token = "t"
+		if err := records.Put(tx, r); err != nil {
+			return err
+		}
+		return records.ChangeStandby(tx, "a", func(stored *localvolume.Standby) {
+			stored.Time = time.Now()
+			stored.Interval = 5 * time.Minute
+			stored.Ages = slices.Repeat([]time.Duration{9 * time.Minute}, 5)
+		})
+	})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
 // withVolumesApart adds a service without tasks that reads two volumes with different homes.
 func withVolumesApart(s *swarm) {
 	container := new(swarmv1.ContainerSpec)
@@ -88,6 +118,7 @@ func TestExamine_checksTheDataOfRunningServices(t *testing.T) {
 		{name: "missing", cause: withReader("wait", localvolume.Missing, "id5"), faults: []string{"volume: vanished"}},
 		{name: "ambiguous", cause: withReader("wait", localvolume.Ambiguous, ""), faults: []string{"volume: several"}},
 		{name: "stale standby", cause: withStandby(false), faults: []string{"volume: the standby on n4 is stale"}},
+		{name: "slow standby", cause: withSlowStandby, notes: []string{"volume: keeps missing its interval of 5m: it usually gets 9m old"}},
 		{name: "standby of nothing", cause: withStandby(true), faults: []string{"volume: web has no standby"}},
 		{name: "apart", cause: withVolumesApart, faults: []string{"volume: a is on id4, and b is on id5"}},
 		{name: "notices", cause: func(s *swarm) {
