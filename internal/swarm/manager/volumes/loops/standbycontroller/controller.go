@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -68,12 +67,12 @@ type Scheduler interface {
 // jobKey identifies the steps that must not run at the same time.
 type jobKey struct {
 	standby string
-	// beside is provide, probe, date or tidy, which run beside the other steps, or else zero.
+	// beside is provide, probe or tidy, which run beside the other steps, or else zero.
 	beside action
 }
 
 func (s step) key() jobKey {
-	if slices.Contains([]action{provide, probe, date, tidy}, s.action) {
+	if s.action == provide || s.action == probe || s.action == tidy {
 		return jobKey{s.standby.ID, s.action}
 	}
 	return jobKey{standby: s.standby.ID}
@@ -161,8 +160,6 @@ func (c Controller) start(ctx context.Context, goroutines *sync.WaitGroup, s ste
 			carryOut = c.provide
 		case probe:
 			carryOut = c.probe
-		case date:
-			carryOut = c.date
 		case tidy:
 			carryOut = c.tidy
 		default:
@@ -261,6 +258,9 @@ func (c Controller) recordUnchanged(ctx context.Context, s step, began time.Time
 func (c Controller) probe(ctx context.Context, s step) error {
 	limited, cancel := context.WithTimeoutCause(ctx, probeTimeout, errors.New("the write hangs"))
 	defer cancel()
+	if s.isInherited && s.standby.IsUnchanged {
+		_ = c.recoverConfirmed(limited, s) // the next probe tries again
+	}
 	failure := c.Engines.ProbeStandby(limited, s.standby)
 	for failure != nil && backoff.Sleep(limited, probeInterval) == nil {
 		failure = c.Engines.ProbeStandby(limited, s.standby)
@@ -279,8 +279,9 @@ func (c Controller) probe(ctx context.Context, s step) error {
 	})
 }
 
-// date asks the standby's node for the time of its copy. If the home was lost together with the former leader, only that node has it.
-func (c Controller) date(ctx context.Context, s step) error {
+// recoverConfirmed stores the time of the last round that a former leader has confirmed, and has not stored. If the home was lost
+// together with that leader, only the standby's node has it.
+func (c Controller) recoverConfirmed(ctx context.Context, s step) error {
 	at, err := c.Engines.StandbyTime(ctx, s.standby)
 	if err != nil || at.After(time.Now()) {
 		return err

@@ -24,8 +24,6 @@ func (c Controller) untilDue(s step, previous job, now time.Time) time.Duration 
 		return max(s.protection.Interval, provideInterval) - now.Sub(previous.began)
 	case s.action == probe:
 		return probeInterval - now.Sub(previous.began)
-	case s.action == date && (!s.isInherited || now.Sub(previous.began) < minRest):
-		return planInterval
 	default:
 		return 0
 	}

@@ -23,7 +23,6 @@ const (
 	renew                      // make a round, when one is due
 	provide                    // give its node the images, and check the paths there, beside the rounds
 	probe                      // have its node write to its disk, beside all other steps
-	date                       // store the time of the last round that a former leader has made, and has not stored
 	setAside                   // turn its abandoned volumes into older copies
 	remove                     // remove its files, and then its record
 	tidy                       // remove the copies that moves have left, which the standby has outdated
@@ -55,8 +54,8 @@ func (p *cachedPlan) stepsFor(ctx context.Context, v *store.View, nodes Schedule
 	return p.steps
 }
 
-// plan returns at most one step for the data of each standby, one for its images, one for its disk, one for its time,
-// and one for left copies. It uses ctx only to contain panics.
+// plan returns at most one step for the data of each standby, one for its images, one for its disk, and one for left
+// copies. It uses ctx only to contain panics.
 func plan(ctx context.Context, v *store.View, nodes Scheduler, now time.Time) (steps []step) {
 	wanted := map[string]bool{}
 	isChoosing := map[string]bool{} // by the ID of a home
@@ -73,9 +72,6 @@ func plan(ctx context.Context, v *store.View, nodes Scheduler, now time.Time) (s
 		n, abandoned := v.Nodes.Get(s.Node.ID), records.Abandoned(v, s)
 		if !tasks.NodeDown(n) {
 			steps = append(steps, step{action: probe, standby: s})
-		}
-		if s.IsUnchanged {
-			steps = append(steps, step{action: date, standby: s})
 		}
 		switch {
 		case len(abandoned) == 0 && (wanted[s.ID] || stackdata.WhyAway(v, s.Volumes()) != ""):
