@@ -266,7 +266,8 @@ func assemble(
 		return nil, err
 	}
 	previews := scheduler.Config{
-		Others: d.engines.Reservations(), Images: d.engines.Volumes(), Strategy: cfg.Node.Strategy, Volumes: cfg.Node.Volumes,
+		Others: d.engines.Reservations(), Images: d.engines.Volumes(), Managers: d.node.Members,
+		Strategy: cfg.Node.Strategy, Volumes: cfg.Node.Volumes,
 	}
 	d.snapshots = snapshots.New(snapshots.Config{
 		Node: d.node, Engines: d.engines, ControlSocket: cfg.Node.ControlSocket, Logger: cfg.Logger,

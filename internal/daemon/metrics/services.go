@@ -95,6 +95,8 @@ func collectForecasts(out chan<- prometheus.Metric, answers []*forecast.Stack) {
 	outage := newGauges(out, "swarm_forecast_outage_seconds", "The longest outage of one that would return by itself.",
 		"stack", "service", "node")
 	loss := newGauges(out, "swarm_forecast_loss_seconds", "The longest period of writes that it would lose.", "stack", "service", "node")
+	unchecked := newGauges(out, "swarm_forecast_not_checked", "1 if skep cannot say what would become of it.",
+		"stack", "service", "node", "cause")
 	for _, answer := range answers {
 		stack := answer.Name
 		service := ""
@@ -108,12 +110,16 @@ func collectForecasts(out chan<- prometheus.Metric, answers []*forecast.Stack) {
 		// Two nodes with one hostname would give two series with the same labels.
 		for _, l := range slices.CompactFunc(slices.Clone(answer.Losses), func(a, b forecast.Loss) bool { return a.Hostname == b.Hostname }) {
 			node := strings.ToValidUTF8(l.Hostname, "\uFFFD")
-			if l.Obstacle != nil {
+			switch l.Outcome {
+			case forecast.GoesOn:
+			case forecast.NotChecked:
+				unchecked.send(1, stack, service, node, string(l.Doubt.Cause))
+			case forecast.StaysDown:
 				down.send(1, stack, service, node, string(l.Obstacle.Cause), failover)
-				continue
+			case forecast.Returns:
+				outage.send(l.Outage.Seconds(), stack, service, node)
+				loss.send(l.MaxLoss.Seconds(), stack, service, node)
 			}
-			outage.send(l.Outage.Seconds(), stack, service, node)
-			loss.send(l.MaxLoss.Seconds(), stack, service, node)
 		}
 	}
 }

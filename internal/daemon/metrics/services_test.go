@@ -33,6 +33,7 @@ func TestWatch_exposesEachServiceAndNode(t *testing.T) {
 		{"swarm_volume_standby_stale", []string{"volume", "data"}, 1},
 		{"swarm_volume_standby_freeze_seconds", []string{"volume", "data"}, 0.5},
 		{"swarm_forecast_stays_down", []string{"stack", "shop", "service", "", "node", "b\uFFFD", "cause", "image", "failover", "auto"}, 1},
+		{"swarm_forecast_not_checked", []string{"stack", "shop", "service", "", "node", "c", "cause", "no-task"}, 1},
 		{"swarm_forecast_outage_seconds", []string{"stack", "shop", "service", "", "node", "a"}, 60},
 		{"swarm_forecast_loss_seconds", []string{"stack", "shop", "service", "", "node", "a"}, 3600},
 		{"swarm_volumes_moving", []string{"phase", "copying"}, 2},

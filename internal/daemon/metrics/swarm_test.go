@@ -29,6 +29,7 @@ var leading = metrics.Swarm{ID: "s", NodeID: "n", Manager: true, CertificateFrom
 	Forecasts: []*forecast.Stack{{Name: "shop", AsksForFailover: true, Losses: []forecast.Loss{
 		{Hostname: "a", Outcome: forecast.Returns, Outage: time.Minute, MaxLoss: time.Hour},
 		{Hostname: "b\xff", Outcome: forecast.StaysDown, Obstacle: &forecast.Obstacle{Cause: forecast.NoImage}},
+		{Hostname: "c", Outcome: forecast.NotChecked, Doubt: forecast.Doubt{Cause: forecast.NoTask}},
 	}}},
 	Volumes: manager.VolumeCounts{
 		Standbys: map[string]*volumestatus.Standby{

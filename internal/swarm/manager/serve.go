@@ -25,11 +25,9 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/oneoffcontroller"
 	"github.com/skep/skep/internal/swarm/manager/readapi"
 	"github.com/skep/skep/internal/swarm/manager/scheduler"
-	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/loops/precheck"
 	"github.com/skep/skep/internal/swarm/manager/volumes/volumeapi"
 	"github.com/skep/skep/internal/swarm/manager/watchapi"
-	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/transport/ca"
 	"github.com/skep/skep/internal/swarm/transport/rpc"
 	"github.com/skep/skep/internal/swarm/transport/rpc/tunnel"
@@ -76,26 +74,11 @@ func (m *Manager) dataChecker(s *services) precheck.Checker {
 	return precheck.Checker{Store: m.store, Engines: m.cfg.VolumeEngines, Scheduler: m.previews(), Services: s.control, Settings: m.cfg.Volumes}
 }
 
-// previews is a scheduler that does not run, and only answers questions.
-type previews struct {
-	*scheduler.Scheduler
-	members func() map[string]*swarmv1.ManagerStatus
-}
-
-func (m *Manager) previews() previews {
-	cfg := scheduler.Config{Others: m.cfg.Others, Images: m.cfg.VolumeEngines, Strategy: m.cfg.Strategy, Volumes: m.cfg.Volumes}
-	return previews{scheduler.New(cfg), m.Members}
-}
-
-// Forecast counts only the managers that this one reaches.
-func (p previews) Forecast(view *store.View, now time.Time) []*forecast.Stack {
-	var unreachable []string
-	for id, member := range p.members() {
-		if member.GetReachability() != swarmv1.RaftMemberStatus_REACHABLE {
-			unreachable = append(unreachable, id)
-		}
-	}
-	return p.WithUnreachable(unreachable).Forecast(view, now)
+// previews returns a scheduler that does not run, and only answers questions.
+func (m *Manager) previews() *scheduler.Scheduler {
+	return scheduler.New(scheduler.Config{
+		Others: m.cfg.Others, Images: m.cfg.VolumeEngines, Managers: m.Members, Strategy: m.cfg.Strategy, Volumes: m.cfg.Volumes,
+	})
 }
 
 func validateOneOff(job *swarmv1.Service) error {

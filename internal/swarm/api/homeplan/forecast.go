@@ -45,7 +45,7 @@ func lacksNode(t forecast.Threat) bool {
 
 func (p *planner) reportOwnForecast(answer *forecast.Stack) {
 	for _, loss := range answer.Losses {
-		if loss.MaxLoss > 0 {
+		if loss.MaxLoss > 0 || loss.Outcome == forecast.NotChecked && answer.AsksForFailover {
 			p.note("failover auto: the stack %s", loss.Text())
 		}
 	}

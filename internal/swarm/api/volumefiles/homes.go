@@ -51,27 +51,9 @@ func (s Router) planHomes(w http.ResponseWriter, r *http.Request, vars map[strin
 	in.Found = s.askAll(ctx, in.View, names...)
 	in.Preview = s.Scheduler.Preview(in.View, time.Now())
 	if state := s.Node.Store(); state != nil {
-		previews := s.Scheduler.WithUnreachable(s.unreachableManagers(ctx))
 		in.Forecast = func(planned []*swarmv1.Service, homes map[string]string) ([]*forecast.Stack, error) {
-			return previews.ForecastAfter(state, in.View, planned, homes, time.Now())
+			return s.Scheduler.ForecastAfter(state, in.View, planned, homes, time.Now())
 		}
 	}
 	return dockerapi.WriteJSON(w, http.StatusOK, homeplan.Plan(in))
-}
-
-// unreachableManagers returns the IDs of the managers that the leader does not reach. Without an answer it returns none: no deploy
-// can begin then, and one that does asks for the forecast again at its end.
-func (s Router) unreachableManagers(ctx context.Context) (ids []string) {
-	control, err := s.Node.Control(ctx)
-	if err != nil {
-		return nil
-	}
-	managers := &swarmv1.ListNodesRequest_Filters{Roles: []swarmv1.NodeRole{swarmv1.NodeRole_MANAGER}}
-	listed, _ := control.ListNodes(ctx, &swarmv1.ListNodesRequest{Filters: managers})
-	for _, n := range listed.GetNodes() {
-		if n.GetManagerStatus().GetReachability() != swarmv1.RaftMemberStatus_REACHABLE {
-			ids = append(ids, n.GetId())
-		}
-	}
-	return ids
 }

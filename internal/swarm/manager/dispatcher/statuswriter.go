@@ -21,6 +21,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 const (
@@ -218,6 +219,7 @@ func applyStatus(tx *store.Tx, taskID string, s *swarmv1.TaskStatus) error {
 	}
 	t := store.Copy(old)
 	t.Status = s
+	addStartTime(t, old.GetStatus())
 	if stored := keeperOf(tx.View, t, s); stored != nil {
 		service := store.Copy(stored)
 		err := tasksite.Adopt(tx, service, t)
@@ -229,6 +231,26 @@ func applyStatus(tx *store.Tx, taskID string, s *swarmv1.TaskStatus) error {
 		}
 	}
 	return tx.Update(t)
+}
+
+// maxStartTime limits what one report of a node adds to the start time of a task.
+const maxStartTime = time.Hour
+
+// addStartTime adds the time since the previous status to the note StartTime, if the task has spent it on getting ready.
+// t must be a copy.
+func addStartTime(t *swarmv1.Task, previous *swarmv1.TaskStatus) {
+	wasStarting := previous.GetState() == swarmv1.TaskState_STARTING && !tasks.Ended(t)
+	hasOpenedPorts := extension.ReadinessOf(previous) == extension.Awaited && tasks.Ready(t)
+	if !wasStarting && !hasOpenedPorts || previous.GetTimestamp() == nil {
+		return
+	}
+	took := t.GetStatus().GetTimestamp().AsTime().Sub(previous.GetTimestamp().AsTime())
+	if took < time.Second { // most tasks then go on sharing their annotations
+		return
+	}
+	notes := extension.NotesOf(t)
+	notes.StartTime += min(took, maxStartTime).Round(time.Second)
+	extension.SetNotes(t, notes)
 }
 
 // keeperOf returns the service of t if status has anonymous volumes that it keeps, or else nil.

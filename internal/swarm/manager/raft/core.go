@@ -43,6 +43,10 @@ type core struct {
 	takeover bool // Docker's managers may be members
 	ticks    uint64
 	lastSeen map[uint64]uint64 // tick of the last message from each member
+	// hasFailedDisk is about this member. failedDisks has the last response of each other member to this one's heartbeats,
+	// and failedAtLeader the last heartbeat of the leader; see health.go.
+	hasFailedDisk               bool
+	failedDisks, failedAtLeader map[uint64]bool
 	// suspectUntil is the tick until which the leader counts as failed; see unreachable.
 	suspectUntil uint64
 	extraTicks   uint64 // to add to the next tick, if the leader is still suspect then
@@ -118,6 +122,7 @@ func newCore(me uint64, election int, log *memoryLog, applied uint64, config *co
 		reads: reads{requestID: binary.BigEndian.Uint64(number[:])},
 		raw:   raw, log: log, logger: logger, me: me, election: election,
 		lastSeen: map[uint64]uint64{}, removalClaims: map[uint64]bool{}, config: config,
+		failedDisks: map[uint64]bool{}, failedAtLeader: map[uint64]bool{},
 	}, nil
 }
 
@@ -147,6 +152,7 @@ func (c *core) step(m *raftpb.Message) {
 	if err := c.raw.Step(m); err != nil {
 		c.logger.Debug("raft rejected a message", "type", m.GetType(), "from", m.GetFrom(), "error", err)
 	}
+	c.readHealth(m)
 	if m.GetFrom() == c.leader() {
 		c.suspectUntil = 0
 	}
@@ -256,6 +262,7 @@ func (c *core) collect() output {
 			case m.GetType() == raftpb.MsgSnap:
 				out.snapshots = append(out.snapshots, c.log.outgoing(m))
 			default:
+				c.addHealth(m)
 				out.messages = append(out.messages, m)
 			}
 		}
@@ -471,12 +478,12 @@ func (c *core) hasLeader() bool {
 	return c.leader() != 0 && (c.config.members[c.me] != nil || c.active(c.leader()))
 }
 
-// transferTarget returns the best member to transfer leadership to: active, with the most complete
-// log. It returns 0 if there is none.
+// transferTarget returns the best member to transfer leadership to: active, with a working disk and the
+// most complete log. It returns 0 if there is none.
 func (c *core) transferTarget() uint64 {
 	best, match := uint64(0), uint64(0)
 	for id, progress := range c.raw.Status().Progress {
-		if id == c.me || !c.active(id) || progress.IsLearner {
+		if id == c.me || !c.active(id) || c.failedDisks[id] || progress.IsLearner {
 			continue
 		}
 		if best == 0 || progress.Match > match || progress.Match == match && id < best {

@@ -13,6 +13,8 @@ type Log interface {
 	SaveSnapshot(s *raftpb.Snapshot) error
 	WriteSnapshot(meta *raftpb.SnapshotMetadata, write func(io.Writer) error) error
 	KeepAfter(index uint64)
+	// Probe tests the disk with a write. It may be called during the other methods, and its error is not permanent.
+	Probe() error
 }
 
 // disk persists the messages of the core. Its methods must not be called concurrently.

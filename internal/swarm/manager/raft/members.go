@@ -127,7 +127,7 @@ func (s *coreStatus) canRemove(raftID uint64) error {
 	}
 	left := 0
 	for id := range s.config.members {
-		if id != raftID && s.active[id] {
+		if id != raftID && s.active[id] && !s.failed[id] {
 			left++
 		}
 	}

@@ -85,6 +85,7 @@ type Node struct {
 	snapshots          sync.WaitGroup
 	savingSnapshot     atomic.Bool
 	writingSince       atomic.Pointer[time.Time] // start of the current disk write; nil if there is none
+	diskProbed         atomic.Pointer[time.Time] // of the last successful probe, or of the start
 	snapshotIndex      uint64                    // index of the last snapshot on disk; used only by the applier
 	bytesSinceSnapshot int                       // bytes of entries applied since then; used only by the applier
 	usuallyRetained    retention                 // used only by the applier
@@ -124,6 +125,7 @@ func newNode(cfg Config, m stateMachine) (*Node, error) {
 	}
 	// Unique among members and restarts, as the protocol requires.
 	n.ids.Store(cfg.Me.GetRaftId()<<48 | uint64(time.Now().UnixMilli())<<8&(1<<48-1))
+	n.diskProbed.Store(new(time.Now()))
 	start, err := loadState(cfg, m)
 	if err != nil {
 		return nil, err
@@ -159,6 +161,7 @@ func (n *Node) Run(ctx context.Context) error {
 	ticks := wake.New()
 	ticking.Go(func() { runClock(ctx, n.cfg.Tick, n.awaitProcessor, ticks) })
 	writing.Go(func() { n.runDisk(ctx, stop) })
+	writing.Go(func() { n.probeDisk(ctx) })
 	applying.Go(func() { n.runApplier(stop) })
 	telling.Go(n.leadership.run)
 	forwarding.Go(func() { n.leader.run(ctx, n) })
@@ -207,6 +210,7 @@ func (n *Node) runCore(ctx context.Context, ticks wake.Signal, stop context.Canc
 			return
 		case <-ticks:
 			n.core.nodes = n.cfg.Store.View().Nodes.Len()
+			n.core.hasFailedDisk = n.hasFailedDisk()
 			n.core.tick(n.machine.InTakeover())
 			n.proposeAddresses()
 			n.transferIfDiskHangs()

@@ -27,8 +27,8 @@ type Member struct {
 	NodeID string
 	Addr   string
 	Leader bool
-	// Reachable is exact on the leader. On other members it is true until they fail to reach the
-	// member themselves.
+	// Reachable means that the member answers the leader, and has lately written to its disk. Other members have that from
+	// the leader's last heartbeat. It is also false if they fail to reach the member themselves.
 	Reachable bool
 }
 
@@ -43,6 +43,7 @@ type coreStatus struct {
 	leaderless   bool
 	leaderActive bool // this member leads, or the leader has sent a message within an election timeout
 	active       map[uint64]bool
+	failed       map[uint64]bool // see core.hasFailed
 	stopped      bool
 }
 
@@ -58,7 +59,7 @@ func (n *Node) publish(stopped bool) {
 		config: c.config, term: c.raw.BasicStatus().GetTerm(), leader: c.leader(), leading: c.leading && !stopped,
 		newLeader:  c.leading && c.ticks-c.termStart <= uint64(c.election),
 		leaderless: c.leaderless() || stopped, active: make(map[uint64]bool, len(c.config.members)), stopped: stopped,
-		leaderActive: c.leader() != 0 && c.active(c.leader()),
+		leaderActive: c.leader() != 0 && c.active(c.leader()), failed: c.failedMembers(),
 	}
 	if c.handover != nil && c.term == c.handover.GetTerm()+1 {
 		next.predecessor = c.handover.GetFrom()
@@ -85,7 +86,7 @@ func (n *Node) Status() Status {
 		id := m.GetRaftId()
 		st.Members = append(st.Members, Member{
 			RaftID: id, NodeID: m.GetNodeId(), Addr: m.GetAddr(), Leader: id == s.leader,
-			Reachable: !s.stopped && (s.active[id] || !s.leading && !n.transport.Lost(id)),
+			Reachable: !s.stopped && !s.failed[id] && (s.active[id] || !s.leading && !n.transport.Lost(id)),
 		})
 		if id == s.leader {
 			leader := st.Members[len(st.Members)-1]

@@ -89,6 +89,12 @@ func (d *memoryDisk) keep(s *raftpb.Snapshot) error {
 
 func (*memoryDisk) KeepAfter(uint64) {}
 
+func (d *memoryDisk) Probe() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.failure
+}
+
 func (d *memoryDisk) WriteSnapshot(meta *raftpb.SnapshotMetadata, write func(io.Writer) error) error {
 	var data snapshotBuffer
 	if err := write(&data); err != nil {

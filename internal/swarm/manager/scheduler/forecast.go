@@ -2,78 +2,39 @@ package scheduler
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/lists"
-	"github.com/skep/skep/internal/swarm/manager/nodeset"
-	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/failover"
-	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// This file works out what would become of each stack without each machine. docs/design/failover.md has the rules.
-
-const (
-	// The leader gives a node up after three heartbeats. If the leader itself is lost, the others elect a new one, which waits
-	// for noticePeriods. noticeMargin covers that election, and the creation of the new tasks.
-	noticePeriods = 6
-	noticeMargin  = 14 * time.Second
-	// installTime is the time for the installation of a standby that only has to be renamed.
-	installTime = 7 * time.Second
-	// imageCopyTime is how long after the change of a service its image counts as being on its way to a second node.
-	imageCopyTime = 10 * time.Minute
-)
+// This file has the verdict on each stack: what would become of it without each machine. forecast_loss.go examines one
+// machine, and forecast_start.go what the services need to become ready. docs/design/verdict.md has the rules.
 
 // Images knows which nodes have an image that is in no registry; see localvolume.Engines.
 type Images interface {
 	ImageHolders(s *swarmv1.Service) (nodeIDs []string)
 }
 
-// WithUnreachable returns a Scheduler for forecasts in which the managers with some node IDs have no vote. The store does not
-// show that a manager has stopped on a node that is up, as it does after its disk has failed. Only the leader knows.
-func (s *Scheduler) WithUnreachable(nodeIDs []string) *Scheduler {
-	other := *s
-	other.unreachable = nodeIDs
-	return &other
-}
-
-// Forecast returns the answer for each stack, and for each service outside of stacks, sorted by name. The Scheduler need not run.
+// Forecast returns the verdict on each stack, and on each service outside of stacks, sorted by name. The Scheduler need not run.
 func (s *Scheduler) Forecast(view *store.View, now time.Time) []*forecast.Stack {
 	f := &forecaster{
 		Preview: s.Preview(view, now), images: s.images, takeovers: failover.CheckTakeovers(view, now),
-		arrivals: datagroup.Arrivals(view), holders: map[*swarmv1.Service][]string{}, unreachable: s.unreachable,
+		arrivals: datagroup.Arrivals(view), holders: map[*swarmv1.Service][]string{}, voters: s.voters(view),
+		stackOf: map[*swarmv1.Service]*stackEvidence{},
 	}
-	var answers []*forecast.Stack
-	answerOf := map[*swarmv1.Service]*forecast.Stack{}
-	byTitle := map[string]*forecast.Stack{}
-	for service := range view.Services.All() {
-		if skeplabel.IsOneOff(service) || skeplabel.IsInTest(service) || service.GetSpec().GetTask().GetContainer() == nil {
-			continue
-		}
-		answer := datagroup.StackFor(service)
-		if byTitle[answer.Title()] == nil {
-			byTitle[answer.Title()] = answer
-			answers = append(answers, answer)
-		}
-		answer = byTitle[answer.Title()]
-		answer.AsksForFailover = answer.AsksForFailover || datagroup.FailsOver(service)
-		answerOf[service] = answer
-		if tasks.IsJob(service) || skeplabel.IsStopped(service) {
-			f.jobs = append(f.jobs, service)
-		}
-	}
+	stacks := f.gatherStacks()
 	byHostname := func(a, b *swarmv1.Node) int {
 		return cmp.Compare(a.GetDescription().GetHostname(), b.GetDescription().GetHostname())
 	}
@@ -81,11 +42,18 @@ func (s *Scheduler) Forecast(view *store.View, now time.Time) []*forecast.Stack 
 		if tasks.NodeDown(n) {
 			continue
 		}
+		affected := map[*stackEvidence][]*verdict{}
 		for _, v := range f.without(n) {
-			if answer := answerOf[v.service]; answer != nil {
-				addLoss(answer, n, v.Loss)
-			}
+			affected[f.stackOf[v.service]] = append(affected[f.stackOf[v.service]], v)
 		}
+		for _, stack := range stacks {
+			stack.addLoss(n, affected[stack])
+		}
+	}
+	var answers []*forecast.Stack
+	for _, stack := range stacks {
+		stack.doubtIfIdle()
+		answers = append(answers, stack.Stack)
 	}
 	slices.SortFunc(answers, func(a, b *forecast.Stack) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Title(), b.Title()))
@@ -93,23 +61,160 @@ func (s *Scheduler) Forecast(view *store.View, now time.Time) []*forecast.Stack 
 	return answers
 }
 
-// addLoss adds the answer for one of its services to that of a stack. The worst one counts.
-func addLoss(answer *forecast.Stack, n *swarmv1.Node, own forecast.Loss) {
-	if len(answer.Losses) == 0 || answer.Losses[len(answer.Losses)-1].NodeID != n.GetId() {
-		answer.Losses = append(answer.Losses, forecast.Loss{NodeID: n.GetId(), Hostname: localvolume.NodeOf(n).String()})
+// forecaster has what the losses of all machines share.
+type forecaster struct {
+	Preview
+	images    Images // may be nil
+	takeovers failover.Takeovers
+	arrivals  []*datagroup.Demand
+	jobs      []*swarmv1.Service            // and the services that are stopped
+	voters    map[string]bool               // by node ID; it has all managers
+	holders   map[*swarmv1.Service][]string // the results of images
+	stackOf   map[*swarmv1.Service]*stackEvidence
+}
+
+// voters returns for each manager whether it could take part in an election and a commit. Without a leader, none has shown that.
+func (s *Scheduler) voters(view *store.View) map[string]bool {
+	var members map[string]*swarmv1.ManagerStatus
+	if s.managers != nil {
+		members = s.managers()
 	}
-	loss := &answer.Losses[len(answer.Losses)-1]
-	if own.Obstacle != nil && (loss.Obstacle == nil || gravity(own.Obstacle) > gravity(loss.Obstacle)) {
-		*loss = forecast.Loss{NodeID: loss.NodeID, Hostname: loss.Hostname, Outcome: forecast.StaysDown, Obstacle: own.Obstacle}
+	hasLeader := slices.ContainsFunc(slices.Collect(maps.Values(members)), (*swarmv1.ManagerStatus).GetLeader)
+	voters := map[string]bool{}
+	for n := range view.Nodes.ByRole(swarmv1.NodeRole_MANAGER) {
+		isWorking := hasLeader && members[n.GetId()].GetReachability() == swarmv1.RaftMemberStatus_REACHABLE
+		voters[n.GetId()] = !tasks.NodeDown(n) && (isWorking || s.managers == nil)
 	}
-	if loss.Obstacle != nil {
-		return
+	return voters
+}
+
+// keepsMajority reports whether the voters are a majority of the managers without a node.
+func (f *forecaster) keepsMajority(lostID string) bool {
+	missing := 0
+	for id, votes := range f.voters {
+		if id == lostID || !votes {
+			missing++
+		}
 	}
-	loss.Outcome = forecast.Returns
-	loss.Outage = max(loss.Outage, own.Outage)
-	loss.UsualLoss = max(loss.UsualLoss, own.UsualLoss)
-	loss.MaxLoss = max(loss.MaxLoss, own.MaxLoss)
-	loss.LeftBehind = lists.AppendNew(loss.LeftBehind, own.LeftBehind...)
+	return missing <= (len(f.voters)-1)/2
+}
+
+// stackEvidence is the verdict on a stack, with what is known of the stack whichever machine is lost.
+type stackEvidence struct {
+	*forecast.Stack
+	services []*swarmv1.Service
+	homeIDs  []string
+	// hasTask is set if one of its services runs a task.
+	hasTask bool
+	// doubt is zero if each service that should run does, and all data is at hand.
+	doubt forecast.Doubt
+}
+
+// gatherStacks returns the stacks, and the services outside of stacks. It also sets jobs and stackOf.
+func (f *forecaster) gatherStacks() (all []*stackEvidence) {
+	view := f.round.view
+	byTitle := map[string]*stackEvidence{}
+	for s := range view.Services.All() {
+		if skeplabel.IsOneOff(s) || skeplabel.IsInTest(s) || s.GetSpec().GetTask().GetContainer() == nil {
+			continue
+		}
+		answer := forecast.For(s)
+		stack := byTitle[answer.Title()]
+		if stack == nil {
+			stack = &stackEvidence{Stack: answer}
+			byTitle[answer.Title()] = stack
+			all = append(all, stack)
+		}
+		stack.services = append(stack.services, s)
+		stack.AsksForFailover = stack.AsksForFailover || datagroup.FailsOver(s)
+		f.stackOf[s] = stack
+		if tasks.IsJob(s) || skeplabel.IsStopped(s) {
+			f.jobs = append(f.jobs, s)
+		}
+	}
+	for _, stack := range all {
+		slices.SortFunc(stack.services, func(a, b *swarmv1.Service) int { return cmp.Compare(records.NameOf(a), records.NameOf(b)) })
+		data := stackdata.Of(view, stack.services)
+		stack.checkHomes(view, data)
+		stack.checkTasks(view, data)
+	}
+	return all
+}
+
+// checkHomes sets the homes of the stack, and a doubt if one of them is away.
+func (e *stackEvidence) checkHomes(view *store.View, data []stackdata.Item) {
+	for _, item := range data {
+		if item.Place != stackdata.AtHome || !item.NeedsHome || item.Record.Node.ID == "" {
+			continue
+		}
+		home := records.DescribeNode(view, item.Record.Node)
+		e.homeIDs = lists.AppendNew(e.homeIDs, home.ID)
+		e.Homes = lists.AppendNew(e.Homes, home.String())
+		e.LacksStandby = e.LacksStandby || records.StandbyOf(view, item.Name) == nil
+		if home.Down || home.Removed || item.Record.State == localvolume.Missing {
+			e.doubt = cmp.Or(e.doubt, forecast.Doubt{Cause: forecast.DataAway, Reason: "the data of " + item.Name + " is away"})
+		}
+	}
+	slices.Sort(e.Homes)
+}
+
+// checkTasks sets hasTask, and a doubt if a service that matters runs no task. The answers for the machines follow the tasks,
+// so they say nothing about a service that waits or fails, or about the data of one that was scaled to 0.
+func (e *stackEvidence) checkTasks(view *store.View, data []stackdata.Item) {
+	for _, s := range e.services {
+		if tasks.IsJob(s) || skeplabel.IsStopped(s) {
+			continue
+		}
+		all := slices.Collect(view.Tasks.ByService(s.GetId()))
+		runs := func(t *swarmv1.Task) bool { return isWorking(view, t) }
+		ownsData := func(item stackdata.Item) bool { return item.Service == s && item.Record.Owner == records.NameOf(s) }
+		switch {
+		case slices.ContainsFunc(all, runs):
+			e.hasTask = true
+		case shouldRun(s, all), slices.ContainsFunc(data, ownsData):
+			e.doubt = cmp.Or(e.doubt, forecast.Doubt{Cause: forecast.NoTask, Reason: "service " + records.NameOf(s) + " has no task that is ready"})
+		}
+	}
+}
+
+// shouldRun reports whether a service with some tasks is meant to have one that runs. It is not if its work has ended.
+func shouldRun(s *swarmv1.Service, all []*swarmv1.Task) bool {
+	policy := s.GetSpec().GetTask().GetRestart()
+	runsForever := policy == nil || policy.GetCondition() == swarmv1.RestartPolicy_ANY
+	return runsForever && s.GetSpec().GetReplicated().GetReplicas() > 0 || slices.ContainsFunc(all, tasks.Active)
+}
+
+// addLoss adds the answer for a machine. affected has the verdicts on the services that would not simply go on, and the worst counts.
+func (e *stackEvidence) addLoss(n *swarmv1.Node, affected []*verdict) {
+	loss := forecast.Loss{NodeID: n.GetId(), Hostname: localvolume.NodeOf(n).String(), IsHome: slices.Contains(e.homeIDs, n.GetId())}
+	doubt := e.doubt
+	var obstacle *forecast.Obstacle
+	for _, v := range affected {
+		doubt = cmp.Or(doubt, v.Doubt)
+		if v.Obstacle != nil && (obstacle == nil || gravity(v.Obstacle) > gravity(obstacle)) {
+			obstacle = v.Obstacle
+		}
+	}
+	leavesData := slices.ContainsFunc(affected, func(v *verdict) bool { return len(v.LeftBehind) > 0 })
+	switch {
+	case obstacle != nil:
+		loss.Outcome = forecast.StaysDown
+		loss.Obstacle = obstacle
+	case doubt.Cause != "" && !leavesData: // a doubt must not hide that loss
+		loss.Outcome = forecast.NotChecked
+		loss.Doubt = doubt
+	case len(affected) == 0:
+		loss.Outcome = forecast.GoesOn
+	default:
+		loss.Outcome = forecast.Returns
+		for _, v := range affected {
+			loss.Outage = max(loss.Outage, v.readyAfter())
+			loss.UsualLoss = max(loss.UsualLoss, v.UsualLoss)
+			loss.MaxLoss = max(loss.MaxLoss, v.MaxLoss)
+			loss.LeftBehind = lists.AppendNew(loss.LeftBehind, v.LeftBehind...)
+		}
+	}
+	e.Losses = append(e.Losses, loss)
 }
 
 // gravity ranks the obstacles of one stack, so that the answer names one that a user can mend.
@@ -117,285 +222,17 @@ func gravity(o *forecast.Obstacle) int {
 	return 2*oneIf(o.Cause != forecast.Dependency) + oneIf(!o.IsPending)
 }
 
-// forecaster has what the losses of all machines share.
-type forecaster struct {
-	Preview
-	images      Images // may be nil
-	takeovers   failover.Takeovers
-	arrivals    []*datagroup.Demand
-	jobs        []*swarmv1.Service // and the services that are stopped
-	unreachable []string
-	holders     map[*swarmv1.Service][]string // the results of images
-}
-
-// verdict is the answer for a service that does not simply go on. It returns unless it has an obstacle.
-type verdict struct {
-	service *swarmv1.Service
-	forecast.Loss
-}
-
-// nodeLoss is the loss of one machine.
-type nodeLoss struct {
-	*forecaster
-	node     *swarmv1.Node
-	reserved *reservations
-	// noMajority is nil if the managers keep their majority.
-	noMajority *forecast.Obstacle
-}
-
-// without returns the verdicts for the loss of a node. It leaves the scheduler's state as it was.
-func (f *forecaster) without(n *swarmv1.Node) (all []*verdict) {
-	view := f.round.view
-	f.cs.nodes.Remove(n.GetId())
-	defer f.cs.nodes.Update(n)
-	isLost := func(id string) bool { return id == n.GetId() || tasks.NodeDown(view.Nodes.Get(id)) }
-	loss := nodeLoss{forecaster: f, node: n, reserved: f.cs.reserveForData(f.round, f.arrivals, f.round.demands(), isLost)}
-	defer f.cs.releaseReservations(loss.reserved)
-	if !datagroup.KeepsMajority(view, n.GetId(), f.unreachable) {
-		loss.noMajority = &forecast.Obstacle{
-			Cause: forecast.NoMajority, Reason: "the managers that are left have no majority",
-			Remedy: "keep three managers up: mend those that are down or unreachable, or add some with skep install or docker node promote",
-		}
-		all = loss.unrenewed()
+// doubtIfIdle withdraws the answers for a stack that no loss affects only because it runs nothing.
+func (e *stackEvidence) doubtIfIdle() {
+	if e.hasTask || e.Summary().Outcome != forecast.GoesOn {
+		return
 	}
-	there := slices.DeleteFunc(slices.Collect(view.Tasks.ByNode(n.GetId())), func(t *swarmv1.Task) bool { return !tasks.Wanted(t) })
-	for _, t := range lastReplicas(view, there, isLost) {
-		all = append(all, loss.ofLastReplica(t))
+	doubt := forecast.Doubt{Cause: forecast.Idle, Reason: "it runs no service"}
+	if len(e.Homes) > 0 {
+		doubt.Cause = forecast.NoTask
 	}
-	all = append(all, loss.ofGlobals(there)...)
-	for _, job := range f.jobs {
-		if v := loss.ofJob(job); v != nil {
-			all = append(all, v)
-		}
+	for i := range e.Losses {
+		e.Losses[i].Outcome = forecast.NotChecked
+		e.Losses[i].Doubt = doubt
 	}
-	followStartOrder(view, all)
-	return all
-}
-
-// unrenewed returns a verdict for each service with a lease that would get no renewal: the managers have no majority, and the node of the
-// standby is lost.
-func (l nodeLoss) unrenewed() (all []*verdict) {
-	for _, c := range l.round.demands() {
-		if !l.reserved.isLost(c.NodeID) || l.reserved.isLost(c.Lease.Home.ID) {
-			continue
-		}
-		for _, t := range c.Replicas {
-			all = append(all, stopped(l.round.view.Services.Get(t.GetServiceId()), l.noMajority))
-		}
-	}
-	return all
-}
-
-func stopped(s *swarmv1.Service, o *forecast.Obstacle) *verdict {
-	return &verdict{s, forecast.Loss{Obstacle: o}}
-}
-
-// ofLastReplica returns the verdict for a service that has all its replicas on the lost machine.
-func (l nodeLoss) ofLastReplica(t *swarmv1.Task) *verdict {
-	view := l.round.view
-	s := view.Services.Get(t.GetServiceId())
-	site, roomErr := l.cs.reserveLastReplica(l.round, l.reserved, t)
-	v := l.ofData(s, site)
-	policy := s.GetSpec().GetTask().GetRestart()
-	switch {
-	case l.outranks(v.Obstacle):
-		return stopped(s, l.withNeedOfMajority(v.Obstacle))
-	case l.noMajority != nil:
-		return stopped(s, l.noMajority)
-	case policy != nil && policy.GetCondition() == swarmv1.RestartPolicy_NONE:
-		return stopped(s, &forecast.Obstacle{
-			Cause: forecast.NoRestart, Reason: "service " + records.NameOf(s) + " is never restarted", Remedy: "give it a restart policy",
-		})
-	case roomErr != nil:
-		return stopped(s, noNode(s, roomErr))
-	}
-	if o := l.lackOfImage(s); o != nil {
-		return stopped(s, o)
-	}
-	for _, m := range localvolume.MountsOf(s, t) {
-		r := records.GetOrNew(view, m.Name)
-		isLocal := r.State != localvolume.Shared && !localvolume.IsOfSystem(m.Name) && !m.IsMachinePath
-		if m.Writes && isLocal && !slices.Contains(site.Volumes, m.Name) {
-			v.LeftBehind = append(v.LeftBehind, m.Name)
-		}
-	}
-	v.Outage += l.noticeTime()
-	return v
-}
-
-// outranks reports whether the data of a service has an obstacle that the answer names, even if the managers also lose their majority.
-func (l nodeLoss) outranks(ofData *forecast.Obstacle) bool {
-	return ofData != nil && (l.noMajority == nil || ofData.Cause == forecast.NoFailover)
-}
-
-// withNeedOfMajority completes the remedy of an obstacle that outranks the lack of a majority. On one or two machines, the first
-// part of that remedy alone would not bring the stack back.
-func (l nodeLoss) withNeedOfMajority(o *forecast.Obstacle) *forecast.Obstacle {
-	if l.noMajority == nil {
-		return o
-	}
-	completed := *o
-	completed.Remedy += ", which needs three managers that are up"
-	return &completed
-}
-
-// ofData returns the part of a verdict that is due to the data of a service.
-func (l nodeLoss) ofData(s *swarmv1.Service, site *tasksite.Site) *verdict {
-	v := &verdict{service: s}
-	names := site.Volumes
-	switch {
-	case site.Wait.Text != "" && site.Record != nil && site.Record.Node.ID == l.node.GetId(): // as during a move
-		names = []string{site.Record.Name}
-	case !site.Required || site.Node != l.node.GetId():
-		return v
-	}
-	for _, name := range names {
-		takeover := l.takeovers.Of(name)
-		if takeover.Obstacle != nil {
-			return stopped(s, takeover.Obstacle)
-		}
-		if err := l.reserved.leaseErrors[takeover.Lease.ID]; err != nil {
-			return stopped(s, &forecast.Obstacle{Cause: forecast.NoNode, Reason: err.Error(), Remedy: makeRoom})
-		}
-		v.Outage = max(v.Outage, l.waitAfterNotice(takeover.Lease)+installTime)
-		v.UsualLoss = max(v.UsualLoss, takeover.UsualLoss)
-		v.MaxLoss = max(v.MaxLoss, takeover.MaxLoss)
-	}
-	return v
-}
-
-const makeRoom = "lower the reservations, loosen the constraints, or add a node"
-
-func noNode(s *swarmv1.Service, why error) *forecast.Obstacle {
-	o := &forecast.Obstacle{Cause: forecast.NoNode, Reason: fmt.Sprintf("no other node can run %s (%v)", records.NameOf(s), why), Remedy: makeRoom}
-	if name, isLack := errors.AsType[lackError](why); isLack {
-		o.Remedy = "provide " + string(name) + " on another node"
-	}
-	return o
-}
-
-// noticeTime returns the longest time from the loss of a machine until its tasks have successors.
-func (f *forecaster) noticeTime() time.Duration {
-	period := f.round.view.Cluster().GetSpec().GetDispatcher().GetHeartbeatPeriod().AsDuration()
-	return noticePeriods*max(period, time.Second) + noticeMargin
-}
-
-// waitAfterNotice returns what the wait for a lease adds to noticeTime, in whole seconds.
-func (f *forecaster) waitAfterNotice(l *localvolume.Lease) time.Duration {
-	wait := l.Wait()
-	if l.WaitsFromRenewal() { // it runs while the leader waits for heartbeats
-		wait = max(wait-(f.noticeTime()-noticeMargin), 0)
-	}
-	return (wait + time.Second - 1).Truncate(time.Second)
-}
-
-// ofGlobals returns a verdict for each global service that runs only on the lost machine. there has that machine's tasks.
-func (l nodeLoss) ofGlobals(there []*swarmv1.Task) (all []*verdict) {
-	for _, t := range there {
-		s := l.round.view.Services.Get(t.GetServiceId())
-		if s.GetSpec().GetGlobal() != nil && tasks.Occupies(t) && !runsElsewhere(l.round.view, s, l.reserved.isLost) {
-			all = append(all, stopped(s, noNode(s, errors.New("it is global, and runs on no other"))))
-		}
-	}
-	return all
-}
-
-// ofJob returns nil unless the next run of a job would need the lost machine. A job without a schedule has its next run if a
-// failover undoes its work, so only its image counts. For a service that is stopped, the next run is its start.
-func (l nodeLoss) ofJob(job *swarmv1.Service) *verdict {
-	if slices.Contains(l.holdersOf(job), l.node.GetId()) {
-		if o := l.lackOfImage(job); o != nil {
-			return stopped(job, o)
-		}
-	}
-	view := l.round.view
-	runsOnce := tasks.IsJob(job) && skeplabel.ScheduleOf(job.GetSpec()) == nil
-	if runsOnce || tasks.IsGlobal(job) {
-		return nil
-	}
-	t := datagroup.NextTask(view, job, localvolume.FirstSlot(job))
-	site := new(tasksite.SiteFor(view, l.cs.volumeSettings, job, t))
-	isHome := site.Required && site.Node == l.node.GetId()
-	isStoppedAtHome := isHome && skeplabel.IsStopped(job) // a drain leaves the data of a stopped service where it is
-	if site.Required && !isHome || !tasks.NodeSuits(l.node, job) && !isStoppedAtHome {
-		return nil
-	}
-	v := l.ofData(job, site)
-	if l.outranks(v.Obstacle) {
-		return stopped(job, l.withNeedOfMajority(v.Obstacle))
-	}
-	if isHome && l.noMajority != nil {
-		return stopped(job, l.noMajority)
-	}
-	among, err := l.reserved.nodesFor(view, site)
-	if err != nil {
-		return stopped(job, noNode(job, err))
-	}
-	needs := nodeset.NewGroup(t, tasks.NetworkDrivers(t, job, view.Networks.Find), l.cs.strategy)
-	mayRun := func(n *swarmv1.Node) bool {
-		return (len(among) == 0 || slices.Contains(among, n.GetId())) && l.cs.nodes.MayFit(needs, n.GetId())
-	}
-	if !slices.ContainsFunc(slices.Collect(view.Nodes.All()), mayRun) {
-		return stopped(job, noNode(job, l.cs.explainLastReplica(view, needs, among, l.reserved)))
-	}
-	if v.MaxLoss == 0 {
-		return nil
-	}
-	v.Outage += l.noticeTime()
-	return v
-}
-
-// holdersOf returns the nodes with the image of a service, or nil if that is in a registry.
-func (f *forecaster) holdersOf(s *swarmv1.Service) []string {
-	if f.images == nil || !extension.IsUnpublished(s.GetSpec().GetTask().GetContainer()) {
-		return nil
-	}
-	if f.holders[s] == nil {
-		f.holders[s] = append([]string{}, f.images.ImageHolders(s)...)
-	}
-	return f.holders[s]
-}
-
-// lackOfImage returns an obstacle if no node that is left could get the image of a service.
-func (l nodeLoss) lackOfImage(s *swarmv1.Service) *forecast.Obstacle {
-	holders := l.holdersOf(s)
-	if holders == nil || slices.ContainsFunc(holders, func(id string) bool { return !l.reserved.isLost(id) }) {
-		return nil
-	}
-	return &forecast.Obstacle{
-		Cause: forecast.NoImage, Reason: "no other node has the image of " + records.NameOf(s) + ", and no registry",
-		Remedy:    "push it to a registry and deploy again, or see in the leader's log why skep cannot copy it",
-		IsPending: l.round.now.Sub(s.GetMeta().GetUpdatedAt().AsTime()) < imageCopyTime,
-	}
-}
-
-// followStartOrder passes the verdict of a service on to those that wait for it, until nothing changes.
-func followStartOrder(view *store.View, all []*verdict) {
-	for hasChanged := true; hasChanged; {
-		hasChanged = false
-		for _, v := range all {
-			for _, before := range startorder.Awaited(view, v.service) {
-				i := slices.IndexFunc(all, func(other *verdict) bool { return other.service == before })
-				hasChanged = i >= 0 && v.waitFor(all[i]) || hasChanged
-			}
-		}
-	}
-}
-
-// waitFor makes a verdict no better than that of a service which it waits for, and reports whether it has changed.
-func (v *verdict) waitFor(before *verdict) bool {
-	switch {
-	case v.Obstacle != nil:
-		return false
-	case before.Obstacle != nil:
-		v.Obstacle = &forecast.Obstacle{
-			Cause: forecast.Dependency, Remedy: before.Obstacle.Remedy, IsPending: before.Obstacle.IsPending,
-			Reason: fmt.Sprintf("%s waits for %s, and %s", records.NameOf(v.service), records.NameOf(before.service), before.Obstacle.Reason),
-		}
-		return true
-	case before.Outage > v.Outage:
-		v.Outage = before.Outage
-		return true
-	}
-	return false
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/failover"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
@@ -54,7 +55,7 @@ type rehearsal struct {
 
 // steps returns the transactions of the deploy.
 func (r rehearsal) steps() []func(*store.Tx) error {
-	return []func(*store.Tx) error{r.storeServices, r.placeTasks, r.createData, r.syncStandbys, r.holdLeases}
+	return []func(*store.Tx) error{r.storeServices, r.placeTasks, r.createData, r.syncStandbys, r.holdLeases, r.restoreOrder}
 }
 
 func (r rehearsal) isPlanned(serviceID string) bool {
@@ -65,7 +66,7 @@ func (r rehearsal) isPlanned(serviceID string) bool {
 func (r rehearsal) storeServices(tx *store.Tx) error {
 	for _, planned := range r.planned {
 		s := proto.CloneOf(planned)
-		// The rehearsal has no order of starts, and the plan has not resolved the images yet.
+		// The rehearsal starts all tasks at once, and the plan has not resolved the images yet.
 		delete(s.GetSpec().GetAnnotations().GetLabels(), skeplabel.After)
 		s.GetSpec().GetTask().GetContainer().PullOptions = nil
 		write := tx.Create
@@ -105,6 +106,7 @@ func (r rehearsal) replaceTasks(tx *store.Tx, s *swarmv1.Service) error {
 	if policy != nil && policy.GetCondition() == swarmv1.RestartPolicy_NONE && !slices.ContainsFunc(old, tasks.Active) {
 		return nil
 	}
+	startTime := lastStartTime(tx.View, s)
 	var staying []*swarmv1.Task
 	for _, t := range old {
 		if tasks.Wanted(t) && tasks.Occupies(t) && hasSameNeeds(t.GetSpec(), s.GetSpec().GetTask()) && !tasks.IsGlobal(s) {
@@ -115,6 +117,7 @@ func (r rehearsal) replaceTasks(tx *store.Tx, s *swarmv1.Service) error {
 		}
 	}
 	for i, t := range wanted {
+		extension.SetNotes(t, extension.TaskNotes{StartTime: startTime})
 		if i < len(staying) {
 			t.NodeId = staying[i].GetNodeId()
 			t.Slot = staying[i].GetSlot()
@@ -246,6 +249,19 @@ func (r rehearsal) holdLeases(tx *store.Tx) error {
 		l.State = localvolume.Held
 		l.FormerLength = 0
 		if err := records.PutJSON(tx, localvolume.LeaseKind, l.ID, l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restoreOrder gives the planned services the order of starts that storeServices has left out.
+func (r rehearsal) restoreOrder(tx *store.Tx) error {
+	for _, planned := range r.planned {
+		s := store.Copy(tx.Services.Get(planned.GetId()))
+		s.Spec = swarmv1.Shallow(s.GetSpec())
+		s.Spec.Annotations = planned.GetSpec().GetAnnotations()
+		if err := tx.Update(s); err != nil {
 			return err
 		}
 	}

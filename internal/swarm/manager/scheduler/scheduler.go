@@ -32,6 +32,8 @@ type Config struct {
 	Others Others
 	// Images is for forecasts. Without it, they take all images to be at hand.
 	Images Images
+	// Managers is for forecasts. It returns the members of Raft by their node IDs. Without it, each manager that is up votes.
+	Managers func() map[string]*swarmv1.ManagerStatus
 	// Confirmed is optional. Without it, each stored status counts.
 	Confirmed startorder.Confirmed
 	// Strategy is spread or binpack; empty means spread.
@@ -42,21 +44,21 @@ type Config struct {
 
 // Scheduler assigns tasks to nodes while this manager is the leader.
 type Scheduler struct {
-	store       *store.Store
-	network     Network
-	others      Others
-	images      Images
-	unreachable []string // see WithUnreachable
-	confirmed   startorder.Confirmed
-	strategy    nodeset.Strategy
-	volumes     localvolume.Settings
-	log         *slog.Logger
+	store     *store.Store
+	network   Network
+	others    Others
+	images    Images
+	managers  func() map[string]*swarmv1.ManagerStatus
+	confirmed startorder.Confirmed
+	strategy  nodeset.Strategy
+	volumes   localvolume.Settings
+	log       *slog.Logger
 }
 
 // New returns a Scheduler. It does nothing until Run is called.
 func New(c Config) *Scheduler {
 	s := &Scheduler{
-		store: c.Store, network: c.Network, others: c.Others, images: c.Images, confirmed: c.Confirmed,
+		store: c.Store, network: c.Network, others: c.Others, images: c.Images, managers: c.Managers, confirmed: c.Confirmed,
 		strategy: nodeset.Strategy(c.Strategy), volumes: c.Volumes, log: c.Logger,
 	}
 	if s.strategy != nodeset.Binpack {

@@ -33,11 +33,20 @@ func find(view *store.View, s *swarmv1.Service, name string) *swarmv1.Service {
 	return view.Services.ByName(name)
 }
 
-// Awaited returns the services that a replacement of a task of s waits for. Jobs are not among them.
-func Awaited(view *store.View, s *swarmv1.Service) (all []*swarmv1.Service) {
-	for _, name := range namesOf(s) {
-		if before := find(view, s, name); before != nil && !tasks.IsJob(before) {
-			all = append(all, before)
+// Dependency is a deployed service that another one depends on.
+type Dependency struct {
+	Service *swarmv1.Service
+	// Awaited is set if the tasks of the other service wait for it.
+	Awaited bool
+}
+
+// Dependencies returns the services that a replacement of a task of s needs. Jobs are not among them.
+func Dependencies(view *store.View, s *swarmv1.Service) (all []Dependency) {
+	exists := func(name string) bool { return view.Services.ByName(name) != nil }
+	for _, d := range skeplabel.DependenciesOf(s.GetSpec().GetAnnotations()) {
+		name, isFound := d.Find(stackOf(s), exists)
+		if before := view.Services.ByName(name); isFound && !tasks.IsJob(before) {
+			all = append(all, Dependency{Service: before, Awaited: d.Awaited})
 		}
 	}
 	return all

@@ -20,6 +20,9 @@ type TaskNotes struct {
 	ReadyWithin time.Duration
 	// MustGetReady is set if the replaced task runs on meanwhile. This task fails when ReadyWithin is over.
 	MustGetReady bool
+	// StartTime is how long the task has taken from the start of its container until it was ready, by its node's clock. It is
+	// zero below a second.
+	StartTime time.Duration
 	// Replaces is the ID of a running task that stops when this one is ready: in a start-first update, a
 	// drain, or a move to another node.
 	Replaces string
@@ -103,6 +106,7 @@ func (t Tokens) All(yield func(key, value string) bool) {
 const (
 	indexMustGetReady = "skep.answered"
 	indexReadyWithin  = "skep.patience"
+	indexStartTime    = "skep.start-time"
 	indexNeedsRoom    = "skep.room"
 	indexReplaces     = "skep.moves"
 	indexSucceeds     = "skep.succeeds"
@@ -156,6 +160,8 @@ func (n *TaskNotes) decode(e *swarmv1.IndexEntry) bool {
 		n.MustGetReady = true
 	case indexReadyWithin:
 		n.ReadyWithin, _ = time.ParseDuration(e.GetVal())
+	case indexStartTime:
+		n.StartTime, _ = time.ParseDuration(e.GetVal())
 	case indexNeedsRoom:
 		n.NeedsRoom = true
 	case indexReplaces:
@@ -232,6 +238,9 @@ func SetNotes(t *swarmv1.Task, n TaskNotes) {
 	add(n.MustGetReady, indexMustGetReady, "yes")
 	if n.ReadyWithin > 0 {
 		add(true, indexReadyWithin, n.ReadyWithin.String())
+	}
+	if n.StartTime > 0 {
+		add(true, indexStartTime, n.StartTime.String())
 	}
 	add(n.NeedsRoom, indexNeedsRoom, "yes")
 	add(n.UpdateFailed, indexUpdateFailed, "failed")

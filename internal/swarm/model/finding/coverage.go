@@ -48,6 +48,8 @@ func (c Coverage) Verdict(scope Scope) Verdict {
 		if c.isWell(Scope{Kind: InPosts, Node: scope.Node}) {
 			return c.Verdicts[Scope{Kind: InService, Owner: scope.Owner}]
 		}
+	case InFailovers:
+		return c.Verdicts[Scope{Kind: InFailovers}]
 	case InDisk:
 		if c.isWell(Scope{Kind: InDiskList, Node: scope.Node}) {
 			return Removed

@@ -16,27 +16,28 @@ type ScopeKind string
 
 // The kinds of scopes. Each comment names the fields that the kind uses.
 const (
-	InStore    ScopeKind = "store"      // facts in the managers' store, about Node if that is set
-	InLeader   ScopeKind = "leader"     // the swarm has a leader
-	InManagers ScopeKind = "managers"   // the reports of all managers, about Node if that is set
-	InEngines  ScopeKind = "engines"    // the containers of all nodes
-	InPresence ScopeKind = "presence"   // the node Owner, with the hostname Node, is up
-	InCheck    ScopeKind = "check"      // the doctor's Check named Part, on Node
-	InPosts    ScopeKind = "posts"      // the findings that the components of Node post
-	InDisk     ScopeKind = "disk"       // the disk with the directory Part, on Node
-	InPath     ScopeKind = "path"       // the path from Node to the port Part of Peer
-	InService  ScopeKind = "service"    // the tasks of the service Owner; with Node, also the posts of that node
-	InRestore  ScopeKind = "restore"    // no restore holds a service of Owner
-	InData     ScopeKind = "data"       // the homes of the data of Owner, or of all data if Owner is empty
-	InStandby  ScopeKind = "standby"    // the standby of Owner is up to date
-	InRound    ScopeKind = "round"      // the last round of that standby
-	InFailover ScopeKind = "failover"   // the data of Owner would fail over
-	InSnapshot ScopeKind = "snapshot"   // the last snapshot of Owner is complete and in time
-	InTest     ScopeKind = "test"       // the last test of a snapshot of Owner
-	InSchedule ScopeKind = "schedule"   // all scheduled snapshots succeed in time
-	InUpkeep   ScopeKind = "upkeep"     // the repository of the snapshots has passed its check
-	InDiskList ScopeKind = "disk-list"  // Node has listed all of its disks
-	InPathList ScopeKind = "paths-list" // Node has listed all of its paths, or those to Peer if that is set
+	InStore     ScopeKind = "store"      // facts in the managers' store, about Node if that is set
+	InLeader    ScopeKind = "leader"     // the swarm has a leader
+	InManagers  ScopeKind = "managers"   // the reports of all managers, about Node if that is set
+	InEngines   ScopeKind = "engines"    // the containers of all nodes
+	InPresence  ScopeKind = "presence"   // the node Owner, with the hostname Node, is up
+	InCheck     ScopeKind = "check"      // the doctor's Check named Part, on Node
+	InPosts     ScopeKind = "posts"      // the findings that the components of Node post
+	InDisk      ScopeKind = "disk"       // the disk with the directory Part, on Node
+	InPath      ScopeKind = "path"       // the path from Node to the port Part of Peer
+	InService   ScopeKind = "service"    // the tasks of the service Owner; with Node, also the posts of that node
+	InRestore   ScopeKind = "restore"    // no restore holds a service of Owner
+	InData      ScopeKind = "data"       // the homes of the data of Owner, or of all data if Owner is empty
+	InStandby   ScopeKind = "standby"    // the standby of Owner is up to date
+	InRound     ScopeKind = "round"      // the last round of that standby
+	InFailover  ScopeKind = "failover"   // the data of Owner would fail over
+	InFailovers ScopeKind = "failovers"  // no failover has an obstacle with the cause Part; without Part, some would work
+	InSnapshot  ScopeKind = "snapshot"   // the last snapshot of Owner is complete and in time
+	InTest      ScopeKind = "test"       // the last test of a snapshot of Owner
+	InSchedule  ScopeKind = "schedule"   // all scheduled snapshots succeed in time
+	InUpkeep    ScopeKind = "upkeep"     // the repository of the snapshots has passed its check
+	InDiskList  ScopeKind = "disk-list"  // Node has listed all of its disks
+	InPathList  ScopeKind = "paths-list" // Node has listed all of its paths, or those to Peer if that is set
 )
 
 // OfStack returns the Owner of the scopes of a stack.

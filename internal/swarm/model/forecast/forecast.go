@@ -1,13 +1,16 @@
-// Package forecast has the managers' answer to the question of what becomes of a stack if one machine is lost. The scheduler
-// computes it. Clients get it as JSON, so fields are only added.
+// Package forecast has the verdict on a stack: what becomes of it if one machine is lost. Only scheduler.Forecast computes it,
+// and all readers only format it. Clients get it as JSON, so fields are only added.
 package forecast
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	swarmv1 "github.com/skep/skep/api/swarm/v1"
+	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/lib/words"
 )
 
@@ -17,15 +20,20 @@ type Stack struct {
 	IsService bool `json:",omitempty"`
 	// AsksForFailover is set if one of its services asks for an automatic failover with the label skep.failover.
 	AsksForFailover bool `json:",omitempty"`
-	// Losses is sorted by hostname. It leaves out the machines without which the stack goes on, and those that are down.
+	// Homes has the hostnames of the nodes with its data, sorted. LacksStandby is set if some of that data has no copy.
+	Homes        []string `json:",omitempty"`
+	LacksStandby bool     `json:",omitempty"`
+	// Losses has the answer for each machine that is up, sorted by hostname.
 	Losses []Loss `json:",omitempty"`
 }
 
 // Loss is what becomes of a stack without one machine.
 type Loss struct {
 	NodeID, Hostname string
-	Outcome          Outcome
-	// Outage is the longest time until the tasks of a stack that returns have started. Its programs may need more.
+	// IsHome is set if the machine has some of the stack's data.
+	IsHome  bool `json:",omitempty"`
+	Outcome Outcome
+	// Outage is the time until a stack that returns is ready again. It includes how long its services took at their last start.
 	Outage time.Duration `json:",omitempty"`
 	// UsualLoss and MaxLoss are the periods of writes that a failover gives up. They are zero if no data fails over.
 	UsualLoss, MaxLoss time.Duration `json:",omitempty"`
@@ -33,16 +41,40 @@ type Loss struct {
 	LeftBehind []string `json:",omitempty"`
 	// Obstacle is set if the stack stays down.
 	Obstacle *Obstacle `json:",omitempty"`
+	// Doubt says why the outcome is NotChecked.
+	Doubt Doubt `json:",omitzero"`
 }
 
-// Outcome is one of the three answers.
+// Outcome is one of the four answers.
 type Outcome string
 
 // The outcomes.
 const (
-	GoesOn    Outcome = "goes-on"    // each of its services has a replica on another machine
-	Returns   Outcome = "returns"    // some service is interrupted, and all are back without a user
-	StaysDown Outcome = "stays-down" // some service waits for a user, or for the machine
+	NotChecked Outcome = "not-checked" // there is no evidence for one of the others
+	GoesOn     Outcome = "goes-on"     // each of its services has a ready replica on another machine, with the same data
+	Returns    Outcome = "returns"     // some service is interrupted, and all are back without a user
+	StaysDown  Outcome = "stays-down"  // some service waits for a user, or for the machine
+)
+
+// Survives reports whether there is evidence that the stack goes on or returns.
+func (l Loss) Survives() bool { return l.Outcome == GoesOn || l.Outcome == Returns }
+
+// Doubt says which evidence is missing.
+type Doubt struct {
+	Cause DoubtCause
+	// Reason is a clause without a period.
+	Reason string
+}
+
+// DoubtCause is the kind of a Doubt. Programs and metrics may rely on these values.
+type DoubtCause string
+
+// The causes of doubts.
+const (
+	Idle     DoubtCause = "idle"      // the stack runs nothing, and has no data
+	NoTask   DoubtCause = "no-task"   // a service runs no task that shows how it would start
+	NotReady DoubtCause = "not-ready" // the replicas that would be left, or a dependency, are not ready
+	DataAway DoubtCause = "data-away" // some data has no home that is up
 )
 
 // Obstacle says why a stack stays down.
@@ -67,8 +99,17 @@ const (
 	NoImage    Cause = "image"       // no other node has an image, and no registry
 	NoNode     Cause = "placement"   // no other node can run a service
 	NoRestart  Cause = "restart"     // the restart condition of a service is none
-	Dependency Cause = "dependency"  // a service waits for one that stays down
+	Dependency Cause = "dependency"  // a service waits for one that stays down, or is not ready now
 )
+
+// For returns an empty answer for the stack of a service, or for the service if it has none.
+func For(s *swarmv1.Service) *Stack {
+	service := s.GetSpec().GetAnnotations()
+	if stack := service.GetLabels()[swarmv1.LabelStack]; stack != "" {
+		return &Stack{Name: stack}
+	}
+	return &Stack{Name: service.GetName(), IsService: true}
+}
 
 // Title returns "stack NAME" or "service NAME".
 func (s *Stack) Title() string {
@@ -87,7 +128,41 @@ func (s *Stack) Without(nodeID string) Loss {
 			}
 		}
 	}
-	return Loss{NodeID: nodeID, Outcome: GoesOn}
+	return Loss{NodeID: nodeID, Outcome: NotChecked}
+}
+
+// Summary returns the worst answer. Of equally bad ones, it is that for a home. s may be nil.
+func (s *Stack) Summary() Loss {
+	if s == nil || len(s.Losses) == 0 {
+		return Loss{Outcome: NotChecked}
+	}
+	return slices.MaxFunc(s.Losses, func(a, b Loss) int {
+		return cmp.Or(
+			cmp.Compare(a.severity(), b.severity()),
+			lists.CompareBools(a.IsHome, b.IsHome),
+			cmp.Compare(a.MaxLoss, b.MaxLoss),
+			cmp.Compare(a.Outage, b.Outage),
+		)
+	})
+}
+
+// severity is higher for a worse answer.
+func (l Loss) severity() int {
+	switch {
+	case l.Doubt.Cause == DataAway:
+		return 6
+	case l.Outcome == StaysDown && !l.Obstacle.IsPending:
+		return 5
+	case l.Outcome == StaysDown:
+		return 4
+	case len(l.LeftBehind) > 0:
+		return 3
+	case l.Outcome == Returns:
+		return 1
+	case l.Outcome == GoesOn:
+		return 0
+	}
+	return 2
 }
 
 // Threat is an obstacle, with the hostnames of the machines for which it is the answer.
@@ -115,12 +190,12 @@ func (s *Stack) Threats() (all []Threat) {
 	return all
 }
 
-// Sentences returns the words that follow the title of a stack, for each failover and for each threat with its remedy. It leaves
-// out the machines without which only some tasks start again.
+// Sentences returns the words that follow the title of a stack, for each failover, each doubt, and each threat with its remedy.
+// It leaves out the machines without which only some tasks start again.
 func (s *Stack) Sentences() (all []string) {
 	for _, loss := range s.Losses {
-		if loss.MaxLoss > 0 || len(loss.LeftBehind) > 0 {
-			all = append(all, loss.Text())
+		if loss.MaxLoss > 0 || len(loss.LeftBehind) > 0 || loss.Outcome == NotChecked {
+			all = lists.AppendNew(all, loss.Text())
 		}
 	}
 	for _, t := range s.Threats() {
@@ -149,7 +224,9 @@ func (l Loss) Text() string {
 		return "goes on if " + l.Hostname + " dies"
 	case StaysDown:
 		return Threat{*l.Obstacle, []string{l.Hostname}}.Text()
-	default:
+	case NotChecked:
+		return "is not checked: " + cmp.Or(l.Doubt.Reason, "the machine is not up")
+	case Returns:
 	}
 	text := fmt.Sprintf("is back within %s if %s dies", words.Duration(l.Outage), l.Hostname)
 	if l.MaxLoss > 0 {

@@ -147,6 +147,10 @@ func (d *diagnosis) checkQuorum() {
 	for _, m := range managers {
 		switch raft := m.raft(); {
 		case m.isGone(): // its own fault says that it is a manager
+		case raft != nil && raft.Leader != "" && slices.Contains(raft.Unreachable, m.ID):
+			d.fault(finding.Quorum, m.Hostname,
+				fmt.Sprintf("The manager %s cannot vote: its disk hangs or fails, or the leader gets no answers from it.", m.Hostname),
+				"Check the disk with its state directory, and that it reaches the other managers.")
 		case leader != nil && slices.Contains(leader.Unreachable, m.ID):
 			d.fault(finding.Quorum, m.Hostname, fmt.Sprintf("The leader does not reach the manager %s.", m.Hostname),
 				"Start or unlock it, and let the managers reach each other. "+

@@ -103,7 +103,7 @@ const localTimeout = pathprobe.Timeout + 700*time.Millisecond
 // New returns a Doctor.
 func New(cfg Config) *Doctor {
 	if cfg.Scheduler == nil {
-		cfg.Scheduler = scheduler.New(scheduler.Config{Volumes: cfg.Volumes})
+		cfg.Scheduler = scheduler.New(scheduler.Config{Managers: cfg.Node.Members, Volumes: cfg.Volumes})
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Doctor{cfg: cfg, started: time.Now(), gaps: pathprobe.Survey{Error: "the first probes have not ended"}}

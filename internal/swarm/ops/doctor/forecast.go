@@ -9,6 +9,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/lists"
+	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
@@ -18,9 +19,17 @@ import (
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
+// threatened is a stack, or a service outside of stacks, with the obstacles that the doctor reports for it.
+type threatened struct {
+	owner   string
+	threats []forecast.Threat
+}
+
 // checkForecasts adds a fault for each owner that asks for an automatic failover, and would stay down without some machine.
-// While skep is at work on all its obstacles, it gets a note. So does another owner with an obstacle that its user may not expect.
+// If it has never been protected and skep is at work on that, it gets a note. So does another owner with an obstacle that its user
+// may not expect.
 func (w *SwarmFacts) checkForecasts(v *store.View, answers []*forecast.Stack, lostHomes map[string]*swarmv1.Node) {
+	var faulty []threatened
 	for _, answer := range answers {
 		owner := answer.Title()
 		if _, isLost := lostHomes[owner]; isLost { // it has a fault for that
@@ -30,48 +39,104 @@ func (w *SwarmFacts) checkForecasts(v *store.View, answers []*forecast.Stack, lo
 		if !answer.AsksForFailover {
 			threats = slices.DeleteFunc(threats, func(t forecast.Threat) bool { return t.Cause != forecast.NoImage || t.IsPending })
 		}
-		scope := ownerScope(finding.InFailover, owner)
-		if len(threats) == 0 {
-			continue
-		}
-		if answer.AsksForFailover {
-			w.Coverage.Set(scope, finding.Unproven)
-		}
 		lasting := slices.DeleteFunc(slices.Clone(threats), func(t forecast.Threat) bool { return t.IsPending })
 		switch {
+		case len(threats) == 0:
 		case len(lasting) == 0, !answer.AsksForFailover:
-			w.Notes = append(w.Notes, threatFinding(owner, threats))
+			w.Notes = append(w.Notes, threatFinding([]string{owner}, threats))
 		case len(lasting) == 1 && lasting[0].Cause == forecast.NoStandby && w.hasFault("standby of "+owner):
 		default:
-			f := threatFinding(owner, lasting)
-			f.Subject = "failover of " + owner
-			f.Scope = scope
-			w.addFault(f, awayCause(v, lasting), false)
+			faulty = append(faulty, threatened{owner, lasting})
 		}
+	}
+	w.coverFailovers(answers)
+	for _, t := range w.takeSharedThreats(v, faulty) {
+		f := threatFinding([]string{t.owner}, t.threats)
+		f.Subject = "failover of " + t.owner
+		f.Scope = ownerScope(finding.InFailover, t.owner)
+		w.addFault(f, awayCause(v, t.threats), false)
 	}
 }
 
-// unreachableManagers returns the IDs of the managers that the leader does not reach.
-func unreachableManagers(members []Member) []string {
-	for _, m := range members {
-		if m.Facts != nil && m.Facts.Raft != nil && m.Facts.Raft.Leader == m.ID {
-			return m.Facts.Raft.Unreachable
+// takeSharedThreats adds one fault for each obstacle that several owners have, and returns the owners with their other threats.
+func (w *SwarmFacts) takeSharedThreats(v *store.View, all []threatened) (rest []threatened) {
+	owners := map[forecast.Obstacle][]string{}
+	hostnames := map[forecast.Obstacle][]string{}
+	var obstacles []forecast.Obstacle
+	for _, o := range all {
+		for _, t := range o.threats {
+			obstacles = lists.AppendNew(obstacles, t.Obstacle)
+			owners[t.Obstacle] = append(owners[t.Obstacle], o.owner)
+			hostnames[t.Obstacle] = lists.AppendNew(hostnames[t.Obstacle], t.Hostnames...)
 		}
 	}
-	return nil
+	for _, obstacle := range obstacles {
+		if len(owners[obstacle]) == 1 {
+			continue
+		}
+		slices.Sort(hostnames[obstacle])
+		shared := []forecast.Threat{{Obstacle: obstacle, Hostnames: hostnames[obstacle]}}
+		f := threatFinding(owners[obstacle], shared)
+		f.Subject = printable("failovers: " + obstacle.Reason)
+		f.Scope = sharedScope(obstacle.Cause)
+		w.addFault(f, awayCause(v, shared), false)
+	}
+	for _, o := range all {
+		o.threats = slices.DeleteFunc(o.threats, func(t forecast.Threat) bool { return len(owners[t.Obstacle]) > 1 })
+		if len(o.threats) > 0 {
+			rest = append(rest, o)
+		}
+	}
+	return rest
 }
 
-func threatFinding(owner string, threats []forecast.Threat) finding.Finding {
+// sharedScope returns the scope of an obstacle that several owners have.
+func sharedScope(cause forecast.Cause) finding.Scope {
+	return finding.Scope{Kind: finding.InFailovers, Part: string(cause)}
+}
+
+// coverFailovers keeps the faults about failovers open unless the verdicts show that they are over.
+func (w *SwarmFacts) coverFailovers(answers []*forecast.Stack) {
+	var asking, surviving int
+	for _, answer := range answers {
+		if !answer.AsksForFailover {
+			continue
+		}
+		asking++
+		if answer.Summary().Survives() {
+			surviving++
+			continue
+		}
+		w.Coverage.Set(ownerScope(finding.InFailover, answer.Title()), finding.Unproven)
+		for _, t := range answer.Threats() {
+			w.Coverage.Set(sharedScope(t.Cause), finding.Unproven)
+		}
+	}
+	w.Coverage.Record(sharedScope(""), surviving > 0 || asking == 0)
+}
+
+// threatFinding returns the finding for some threats that all of some owners have.
+func threatFinding(owners []string, threats []forecast.Threat) finding.Finding {
 	var causes, remedies []string
 	for _, t := range threats[:min(len(threats), maxThreats)] {
-		causes = append(causes, "The "+owner+" "+t.Text()+".")
+		cause := "The " + owners[0] + " " + t.Text() + "."
+		if len(owners) > 1 {
+			const format = "The %s can stay down if %s dies: %s."
+			cause = fmt.Sprintf(format, words.List(words.First(owners, maxOwners)), strings.Join(t.Hostnames, " or "), t.Reason)
+		}
+		causes = append(causes, cause)
 		remedies = lists.AppendNew(remedies, strings.ToUpper(t.Remedy[:1])+t.Remedy[1:]+".")
 	}
-	return finding.Finding{Check: finding.Volume, Cause: printable(strings.Join(causes, " ")), Remedy: printable(strings.Join(remedies, " "))}
+	return finding.Finding{
+		Check: finding.Volume, Owners: owners, Cause: printable(strings.Join(causes, " ")), Remedy: printable(strings.Join(remedies, " ")),
+	}
 }
 
-// maxThreats limits the length of a finding.
-const maxThreats = 3
+// maxThreats and maxOwners limit the length of a finding.
+const (
+	maxThreats = 3
+	maxOwners  = 4
+)
 
 // hasFault reports whether a fault has a subject, also one that is part of the fault of a node.
 func (w *SwarmFacts) hasFault(subject string) bool {

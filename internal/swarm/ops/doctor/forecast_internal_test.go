@@ -9,6 +9,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
@@ -60,6 +61,29 @@ func TestForecasts_areAFaultOnlyIfALastingObstacleBreaksAPromise(t *testing.T) {
 			if f.Cause != "The stack shop stays down if n1 dies: it is so." || f.Remedy != "Mend that." {
 				t.Errorf("%s: the finding is %+v", name, f)
 			}
+		}
+	}
+}
+
+func TestForecasts_nameAnObstacleOfSeveralStacksOnce(t *testing.T) {
+	obstacle := &forecast.Obstacle{Cause: forecast.NoMajority, Reason: "there is no majority", Remedy: "mend that"}
+	answers := func(loss forecast.Loss) (all []*forecast.Stack) {
+		for _, name := range []string{"blog", "shop"} {
+			all = append(all, &forecast.Stack{Name: name, AsksForFailover: true, Losses: []forecast.Loss{loss}})
+		}
+		return all
+	}
+	var facts SwarmFacts
+	facts.checkForecasts(stateWith(t), answers(forecast.Loss{Hostname: "n1", Outcome: forecast.StaysDown, Obstacle: obstacle}), nil)
+	const want = "The stack blog and stack shop can stay down if n1 dies: there is no majority."
+	if len(facts.Findings) != 1 || facts.Findings[0].Cause != want || len(facts.Findings[0].Owners) != 2 {
+		t.Fatalf("the faults are %+v", facts.Findings)
+	}
+	for outcome, isOver := range map[forecast.Outcome]bool{forecast.NotChecked: false, forecast.Returns: true} {
+		var later SwarmFacts
+		later.checkForecasts(stateWith(t), answers(forecast.Loss{Hostname: "n1", Outcome: outcome}), nil)
+		if got := later.Coverage.Verdict(facts.Findings[0].Scope) == finding.Well; got != isOver {
+			t.Errorf("with the outcome %s, the fault is over: %t", outcome, got)
 		}
 	}
 }

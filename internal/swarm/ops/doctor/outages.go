@@ -10,11 +10,11 @@ import (
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/advice"
-	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/failover"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/doctorreport"
 	"github.com/skep/skep/internal/swarm/model/finding"
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -43,7 +43,7 @@ func (w *SwarmFacts) findOutages(v *store.View, settings localvolume.Settings, n
 			outage, isFound := w.outageOf(v, r, u.Service, now)
 			known, isKnown := byOwner[ownerOf(u.Service)]
 			if isFound && (!isKnown || isWorse(outage, known)) {
-				owner := datagroup.StackFor(u.Service)
+				owner := forecast.For(u.Service)
 				outage.Name = printable(owner.Name)
 				outage.IsService = owner.IsService
 				byOwner[ownerOf(u.Service)] = outage

@@ -78,7 +78,7 @@ func TestStatus_marksWhatIsMissing(t *testing.T) {
 	for want, cause := range map[string]func(*swarm){
 		"1/1 | [n4] | STAYS DOWN: no standby (bad) | NONE":  withShop(0, "id4"),
 		"1/1 | [n4] | STAYS DOWN: no failover (bad) | NONE": withShop(1, "id4"),
-		"1/1? | [n4] | HOME DOES NOT ANSWER (bad) | NONE": func(s *swarm) {
+		"1/1? | [n4] | STAYS DOWN: no standby (bad) | NONE": func(s *swarm) {
 			withShop(0, "id4")(s)
 			s.n(4).frozen.Store(true)
 		},

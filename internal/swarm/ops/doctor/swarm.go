@@ -74,7 +74,7 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 	lostHomes := swarm.checkVolumes(view, d.cfg.Volumes)
 	swarm.checkServices(view, now, lostHomes)
 	standbys := datagroup.StandbyStatus(view, now)
-	forecasts := d.cfg.Scheduler.WithUnreachable(unreachableManagers(members)).Forecast(view, now)
+	forecasts := d.cfg.Scheduler.Forecast(view, now)
 	datagroup.MarkFailovers(view, standbys, forecasts)
 	swarm.checkStandbys(view, standbys, now)
 	swarm.coverOwners(view, d.cfg.Volumes, standbys)

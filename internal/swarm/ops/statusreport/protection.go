@@ -4,80 +4,27 @@ import (
 	"fmt"
 	"slices"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
-	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/doctorreport"
 	"github.com/skep/skep/internal/swarm/model/forecast"
-	"github.com/skep/skep/internal/swarm/model/localvolume"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/swarmstatus"
-	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// addProtection sets Homes, Losses and Protection.
-func (w swarm) addProtection(stack *swarmstatus.Stack, data []stackdata.Item) {
-	var homes []string // IDs
-	lacksStandby := false
-	isAway := false
-	hasSilentHome := false
-	for _, item := range data {
-		if item.Place != stackdata.AtHome || !item.NeedsHome || item.Record.Node.ID == "" {
-			continue
-		}
-		home := records.DescribeNode(w.view, item.Record.Node)
-		homes = lists.AppendNew(homes, home.ID)
-		stack.Homes = lists.AppendNew(stack.Homes, words.Printable(home.String()))
-		lacksStandby = lacksStandby || records.StandbyOf(w.view, item.Name) == nil
-		isAway = isAway || home.Down || home.Removed || item.Record.State == localvolume.Missing
-		hasSilentHome = hasSilentHome || isSilent(w.nodes[home.ID])
+// addProtection sets Homes, Losses and Protection from the stack's verdict. An outage that has begun comes before that.
+func (w swarm) addProtection(stack *swarmstatus.Stack) {
+	for _, home := range stack.Forecast.Homes {
+		stack.Homes = append(stack.Homes, words.Printable(home))
 	}
-	slices.Sort(stack.Homes)
-	isIdle := stack.Running == 0 && len(stack.Forecast.Losses) == 0
-	isUnchecked := w.hasUncheckedService(stack, data) || isIdle && len(homes) > 0
-	isOwn := func(o doctorreport.Outage) bool { return o.Name == stack.Name && o.IsService == stack.IsService }
-	outage := slices.IndexFunc(w.report.Outages, isOwn)
-	switch worst := markWorstLoss(stack.Forecast, homes, lacksStandby); {
-	case outage >= 0:
-		stack.Protection = markOutage(w.report.Outages[outage])
-	case isAway:
-		stack.Protection = mark(swarmstatus.Bad, "DATA IS AWAY")
-	case hasSilentHome:
-		stack.Protection = mark(swarmstatus.Bad, "HOME DOES NOT ANSWER")
-	case worst.Level == swarmstatus.Good && isUnchecked:
-		stack.Protection = mark(swarmstatus.Warning, "NOT CHECKED: no task")
-	case worst.Level == swarmstatus.Good && isIdle:
-		stack.Protection = mark(swarmstatus.Plain, "-")
-	default:
-		stack.Protection = worst
+	for _, loss := range stack.Forecast.Losses {
+		stack.Losses = append(stack.Losses, swarmstatus.Loss{Hostname: words.Printable(loss.Hostname), Answer: explainLoss(loss)})
 	}
-	// The forecast is about the tasks that run. While some are missing, its good answers are not about the whole stack.
-	isPartial := outage >= 0 || isAway || hasSilentHome || isUnchecked
-	for _, m := range w.Nodes {
-		answer := explainLoss(stack.Forecast.Without(m.ID))
-		if isPartial && answer.Level == swarmstatus.Good {
-			answer = mark(swarmstatus.Warning, "NOT CHECKED until all its services run")
-		}
-		if !m.Down {
-			stack.Losses = append(stack.Losses, swarmstatus.Loss{Hostname: m.Hostname, Answer: answer})
+	stack.Protection = markSummary(stack.Forecast)
+	for _, o := range w.report.Outages {
+		if o.Name == stack.Name && o.IsService == stack.IsService {
+			stack.Protection = markOutage(o)
 		}
 	}
-}
-
-// hasUncheckedService reports whether the forecast lacks a service that matters. It follows the tasks that have a node, so it
-// says nothing about a service that waits for one, or about the data of a service that was scaled to 0.
-func (w swarm) hasUncheckedService(stack *swarmstatus.Stack, data []stackdata.Item) bool {
-	return slices.ContainsFunc(stack.Services, func(listed swarmstatus.Service) bool {
-		s := w.view.Services.ByName(listed.Name)
-		isPlaced := func(t *swarmv1.Task) bool { return tasks.Wanted(t) && tasks.Occupies(t) }
-		if tasks.IsJob(s) || skeplabel.IsStopped(s) || slices.ContainsFunc(slices.Collect(w.view.Tasks.ByService(s.GetId())), isPlaced) {
-			return false
-		}
-		ownsData := func(item stackdata.Item) bool { return item.Service == s && item.Record.Owner == listed.Name }
-		return w.counts[listed.Name].Desired > 0 || slices.ContainsFunc(data, ownsData)
-	})
 }
 
 func markOutage(o doctorreport.Outage) swarmstatus.Mark {
@@ -90,39 +37,45 @@ func markOutage(o doctorreport.Outage) swarmstatus.Mark {
 	return mark(swarmstatus.Bad, "IS DOWN, back in %s", words.Duration(o.ReturnsIn))
 }
 
-// markWorstLoss sums up a forecast. The answer for the home counts, unless the loss of another machine would be worse.
-func markWorstLoss(answer *forecast.Stack, homes []string, lacksStandby bool) swarmstatus.Mark {
-	if len(answer.Losses) == 0 {
+func markSummary(answer *forecast.Stack) swarmstatus.Mark {
+	worst := answer.Summary()
+	switch {
+	case worst.Outcome == forecast.GoesOn:
 		return mark(swarmstatus.Good, "goes on")
-	}
-	worst := slices.MaxFunc(answer.Losses, func(a, b forecast.Loss) int {
-		return slices.Compare(gravity(a, homes), gravity(b, homes))
-	})
-	switch o := worst.Obstacle; {
-	case o == nil && len(worst.LeftBehind) > 0:
-		return mark(swarmstatus.Bad, "back WITHOUT ITS DATA")
-	case o == nil && worst.MaxLoss > 0:
-		return mark(swarmstatus.Good, "back in %s, loses %s", words.Duration(worst.Outage), words.Duration(worst.UsualLoss))
-	case o == nil:
-		return mark(swarmstatus.Good, "back in %s", words.Duration(worst.Outage))
-	case o.IsPending:
+	case worst.Outcome == forecast.Returns:
+		return markReturn(worst)
+	case worst.Outcome != forecast.StaysDown:
+		return markDoubt(worst.Doubt.Cause)
+	case worst.Obstacle.IsPending:
 		return mark(swarmstatus.Warning, "NOT PROTECTED YET")
-	case !slices.Contains(homes, worst.NodeID):
+	case !worst.IsHome:
 		return mark(swarmstatus.Bad, "STAYS DOWN without %s", worst.Hostname)
 	}
-	return mark(swarmstatus.Bad, "STAYS DOWN: %s", shortReason(worst.Obstacle.Cause, lacksStandby))
+	return mark(swarmstatus.Bad, "STAYS DOWN: %s", shortReason(worst.Obstacle.Cause, answer.LacksStandby))
 }
 
-// gravity ranks the losses of a stack.
-func gravity(l forecast.Loss, homes []string) []int64 {
-	traits := []bool{
-		l.Obstacle != nil && !l.Obstacle.IsPending, l.Obstacle != nil, len(l.LeftBehind) > 0, slices.Contains(homes, l.NodeID),
+func markReturn(l forecast.Loss) swarmstatus.Mark {
+	switch {
+	case len(l.LeftBehind) > 0:
+		return mark(swarmstatus.Bad, "back WITHOUT ITS DATA")
+	case l.MaxLoss > 0:
+		return mark(swarmstatus.Good, "back in %s, loses %s", words.Duration(l.Outage), words.Duration(l.UsualLoss))
 	}
-	var rank []int64
-	for _, isTrue := range traits {
-		rank = append(rank, int64(lists.CompareBools(isTrue, false)))
+	return mark(swarmstatus.Good, "back in %s", words.Duration(l.Outage))
+}
+
+func markDoubt(cause forecast.DoubtCause) swarmstatus.Mark {
+	switch cause {
+	case forecast.Idle:
+		return mark(swarmstatus.Plain, "-")
+	case forecast.DataAway:
+		return mark(swarmstatus.Bad, "DATA IS AWAY")
+	case forecast.NoTask:
+		return mark(swarmstatus.Warning, "NOT CHECKED: no task")
+	case forecast.NotReady:
+		return mark(swarmstatus.Warning, "NOT CHECKED: not ready")
 	}
-	return append(rank, int64(l.MaxLoss), int64(l.Outage))
+	return mark(swarmstatus.Warning, "NOT CHECKED")
 }
 
 func shortReason(cause forecast.Cause, lacksStandby bool) string {
@@ -155,6 +108,8 @@ func explainLoss(l forecast.Loss) swarmstatus.Mark {
 	switch {
 	case l.Outcome == forecast.GoesOn:
 		return mark(swarmstatus.Good, "goes on")
+	case l.Outcome == forecast.NotChecked:
+		return mark(swarmstatus.Warning, "NOT CHECKED: %s", l.Doubt.Reason)
 	case l.Obstacle != nil && l.Obstacle.IsPending:
 		return mark(swarmstatus.Warning, "stays down for now: %s", l.Obstacle.Reason)
 	case l.Obstacle != nil:

@@ -11,7 +11,6 @@ import (
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/startorder"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/doctorreport"
@@ -48,7 +47,7 @@ func stacksOf(facts doctor.Facts, report doctorreport.Report) []swarmstatus.Stac
 	byTitle := map[string][]*swarmv1.Service{}
 	for s := range w.view.Services.All() {
 		if !skeplabel.IsOneOff(s) {
-			title := datagroup.StackFor(s).Title()
+			title := forecast.For(s).Title()
 			byTitle[title] = append(byTitle[title], s)
 		}
 	}
@@ -64,7 +63,7 @@ func (w swarm) stackOf(answer *forecast.Stack, services []*swarmv1.Service) swar
 	slices.SortFunc(services, func(a, b *swarmv1.Service) int { return cmp.Compare(records.NameOf(a), records.NameOf(b)) })
 	w.addServices(&stack, services)
 	data := stackdata.Of(w.view, services)
-	w.addProtection(&stack, data)
+	w.addProtection(&stack)
 	if !stack.IsService {
 		stack.History = history.OfStack(w.view.Resources.ByKind(history.Kind), stack.Name).History()
 		stack.History.Events = history.EventsOf(w.view.Resources.ByName(history.EventsName(stack.Name)))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"os"
 	"path/filepath"
 
@@ -15,7 +16,7 @@ import (
 // progress is how far a log has been written. A log whose end is lost looks like one that was never longer,
 // so the progress is also stored in a file of its own.
 //
-// That file is overwritten after each sync of the log, and is synced only by Close. After a power cut it may
+// That file is overwritten after each sync of the log, and is synced only by Probe and Close. After a power cut it may
 // be behind the log, or torn, but never ahead: if it is, the log has lost acknowledged data.
 type progress struct {
 	Base, Write uint64 // sequence number of the base, and number of the last write since; they only grow
@@ -81,4 +82,29 @@ func (l *Log) saveProgress() error {
 		return l.fail(err)
 	}
 	return nil
+}
+
+// Probe tests the disk: it writes the file of the progress again as it is, and syncs it. Unlike a write to the log, that
+// needs no room, and its failure is not permanent.
+func (l *Log) Probe() error {
+	file, err := l.rewriteProgress()
+	if err != nil {
+		return err
+	}
+	return file.Sync() // without mu, so that it delays no entry
+}
+
+// rewriteProgress is the write of Probe. It returns the file.
+func (l *Log) rewriteProgress() (*os.File, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.failure != nil {
+		return nil, l.failure
+	}
+	data := make([]byte, binary.Size(progress{})+crc32.Size)
+	if _, err := l.progress.ReadAt(data, 0); err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	_, err := l.progress.WriteAt(data, 0)
+	return l.progress, err
 }

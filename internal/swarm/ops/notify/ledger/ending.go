@@ -29,6 +29,8 @@ func ending(key string, scope finding.Scope, verdict finding.Verdict) string {
 		return fmt.Sprintf("The standby of %s is up to date.", scope.Owner)
 	case finding.InFailover:
 		return fmt.Sprintf("The %s is ready for a failover.", scope.Owner)
+	case finding.InFailovers:
+		return "One obstacle to the failover of several stacks is gone."
 	case finding.InSnapshot:
 		return fmt.Sprintf("The %s has a new snapshot.", scope.Owner)
 	case finding.InTest:

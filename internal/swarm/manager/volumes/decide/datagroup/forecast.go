@@ -3,7 +3,6 @@ package datagroup
 import (
 	"slices"
 
-	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/forecast"
@@ -20,7 +19,7 @@ func MarkFailovers(v *store.View, standbys map[string]*volumestatus.Standby, ans
 			continue
 		}
 		answer := ForecastOf(answers, records.GetOrNew(v, name), users[name])
-		s.FailsOver = answer != nil && answer.Without(l.Home.ID).Outcome != forecast.StaysDown
+		s.FailsOver = answer.Without(l.Home.ID).Survives()
 	}
 }
 
@@ -30,19 +29,11 @@ func ForecastOf(answers []*forecast.Stack, r *localvolume.Record, users []*recor
 		return nil
 	}
 	owner := max(0, slices.IndexFunc(users, func(u *records.User) bool { return u.Name() == r.Owner }))
-	wanted := StackFor(users[owner].Service)
+	wanted := forecast.For(users[owner].Service)
 	for _, answer := range answers {
 		if answer.Name == wanted.Name && answer.IsService == wanted.IsService {
 			return answer
 		}
 	}
 	return nil
-}
-
-// StackFor returns an empty answer for the stack of a service, or for the service if it has none.
-func StackFor(s *swarmv1.Service) *forecast.Stack {
-	if stack := records.StackOf(s); stack != "" {
-		return &forecast.Stack{Name: stack}
-	}
-	return &forecast.Stack{Name: records.NameOf(s), IsService: true}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
-	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 // FailsOver reports whether a service asks for an automatic failover with the label skep.failover.
@@ -88,17 +87,4 @@ func (g *Group) StandbyOn(nodeID string) string {
 		return l.Standby
 	}
 	return ""
-}
-
-// KeepsMajority reports whether the managers that are up have a majority without a node. Those with an ID in unreachable do not
-// count. The loss of a worker changes nothing.
-func KeepsMajority(v *store.View, lostID string, unreachable []string) bool {
-	var all, left int
-	for n := range v.Nodes.ByRole(swarmv1.NodeRole_MANAGER) {
-		all++
-		if n.GetId() != lostID && !tasks.NodeDown(n) && !slices.Contains(unreachable, n.GetId()) {
-			left++
-		}
-	}
-	return left > all/2 || v.Nodes.Get(lostID).GetRole() != swarmv1.NodeRole_MANAGER
 }

@@ -61,7 +61,7 @@ func onEachNode(spec *swarmv1.ServiceSpec) {
 	spec.Mode = &swarmv1.ServiceSpec_Global{Global: &swarmv1.GlobalService{}}
 }
 
-func TestForecast_givesOneOfThreeAnswers(t *testing.T) {
+func TestForecast_saysWhetherAStackGoesOnReturnsOrStaysDown(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.shop()
 		s.member("web", replicas(3))
@@ -217,14 +217,26 @@ func TestForecastAfter_knowsWhatADeployWouldTakeAway(t *testing.T) {
 	})
 }
 
-func TestForecast_countsNoManagerThatHasStoppedOnANodeThatIsUp(t *testing.T) {
+func TestForecast_countsNoReplicaThatLacksTheCurrentData(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
-		s.setRole(swarmv1.NodeRole_MANAGER, "n1", "n2", "n3")
+		s.member("db", mounting("data"))
+		s.wantRunning("db", "n1")
+		s.scale("db", 2)
+		s.pass(settleTime)
+		s.wantRunning("db", "n1", "n2")
+		s.wantForecast("n1", "stays down if n1 dies: data has no standby")
+		s.wantForecast("n2", "goes on")
+	})
+}
+
+func TestForecast_hasNotCheckedTheDataOfAServiceWithoutReplicas(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
 		s.shop()
-		s.wantForecast("n1", "is back")
-		answers := scheduler.New(scheduler.Config{}).WithUnreachable([]string{"n3"}).Forecast(s.store.View(), time.Now())
-		if loss := answers[0].Without("n1"); loss.Obstacle == nil || loss.Obstacle.Cause != forecast.NoMajority {
-			s.Errorf("the stack %s", loss.Text())
+		s.scale("db", 0)
+		s.pass(settleTime)
+		s.wantForecast("n1", "is not checked: service db has no task")
+		if s.showsFailover() {
+			s.Error("the data is shown as protected")
 		}
 	})
 }
