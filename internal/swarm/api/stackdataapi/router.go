@@ -16,6 +16,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access"
 	"github.com/skep/skep/internal/swarm/access/scope"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
@@ -57,7 +58,7 @@ func (s Router) open(ctx context.Context, stack string) (*survey, error) {
 	if err != nil {
 		return nil, errdefs.ErrUnavailable.WithMessage("the swarm's leader does not answer: " + err.Error())
 	}
-	return &survey{view: view, stack: stack, users: records.Users(view), volumes: s.Engines.EngineVolumes(ctx), isAdmin: u.IsAdmin()}, nil
+	return &survey{view: view, stack: stack, data: stackdata.Read(view), volumes: s.Engines.EngineVolumes(ctx), isAdmin: u.IsAdmin()}, nil
 }
 
 func (s Router) list(w http.ResponseWriter, r *http.Request, vars map[string]string) error {

@@ -17,11 +17,12 @@ import (
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-// survey decides which data belongs to a stack. A deletion cannot be undone, so whatever is in doubt stays.
+// survey adds what the engines have to the data of a stack, and decides what may be deleted.
+// A deletion cannot be undone, so whatever is in doubt stays.
 type survey struct {
 	view    *store.View
 	stack   string
-	users   map[string][]*records.User
+	data    *stackdata.Data
 	volumes []scope.Volume
 	isAdmin bool
 }
@@ -36,10 +37,8 @@ func originalOf(name string) string {
 
 // names returns the volumes and directories that the stack has written or created, sorted.
 func (in *survey) names() (names []string) {
-	for r := range records.All(in.view) {
-		if r.Stack == in.stack {
-			names = append(names, r.Name)
-		}
+	for _, r := range in.data.Owned(in.stack) {
+		names = append(names, r.Name)
 	}
 	for _, v := range in.volumes {
 		if v.Labels[swarmv1.LabelStack] == in.stack {
@@ -52,7 +51,7 @@ func (in *survey) names() (names []string) {
 
 // ownerOf is originalOf, unless a service has made the older copy its own volume.
 func (in *survey) ownerOf(name string) string {
-	if len(in.users[name]) > 0 {
+	if len(in.data.Users[name]) > 0 {
 		return name
 	}
 	return originalOf(name)
@@ -73,10 +72,8 @@ func (in *survey) whyStays(name string) string {
 func (in *survey) whyProtected(name string) string {
 	r := records.GetOrNew(in.view, name)
 	isElsewhere := func(v scope.Volume) bool { return v.Name == name && v.Driver == "local" && v.Options["device"] != "" }
-	for _, u := range in.users[name] {
-		if records.StackOf(u.Service) != in.stack {
-			return "the service " + u.Name() + " uses it"
-		}
+	if why := in.data.WhyNeeded(in.stack, name); why != "" {
+		return why
 	}
 	switch {
 	case localvolume.IsDirectory(name):
@@ -85,8 +82,6 @@ func (in *survey) whyProtected(name string) string {
 		return "it has a directory of the project"
 	case slices.ContainsFunc(in.volumes, isElsewhere):
 		return "its files are in a directory or on a file server"
-	case r.Stack != "" && r.Stack != in.stack:
-		return "the stack " + r.Stack + " has written to it"
 	case !in.isAdmin && r.Target == "" && !strings.HasPrefix(name, in.stack+"_"):
 		return "only an admin may delete it"
 	}
@@ -132,7 +127,7 @@ func (in *survey) describe(names []string, whyStays func(string) string) volumes
 // whyStandbyStays returns why the standby of a volume outlasts the stack, or "". It goes with the last service that asks for it.
 func (in *survey) whyStandbyStays(name string) string {
 	r := records.GetOrNew(in.view, name)
-	for _, u := range in.users[name] {
+	for _, u := range in.data.Users[name] {
 		if records.StackOf(u.Service) != in.stack && datagroup.AsksForStandby(u, r) {
 			return "the service " + u.Name() + " asks for it"
 		}

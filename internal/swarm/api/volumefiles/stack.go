@@ -65,9 +65,9 @@ func stackVolumes(view *store.View, stack string, target *swarmv1.Node, withUnus
 			names = append(names, item.Name)
 		}
 	}
-	for r := range records.All(view) {
+	for _, r := range data.Owned(stack) {
 		isMountable := r.Target == "" || anonymousMount(view, r) != ""
-		isUnused := r.Stack == stack && data.Users[r.Name] == nil && r.State != localvolume.Shared && !r.PerNode
+		isUnused := data.Users[r.Name] == nil && r.State != localvolume.Shared && !r.PerNode
 		if withUnused && isUnused && isMountable {
 			names = append(names, r.Name)
 		}

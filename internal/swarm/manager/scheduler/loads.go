@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -16,20 +15,19 @@ import (
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
-// This file chooses the homes for the data of imports and restores, and the nodes of standbys, with the plan and the ranks of home.go.
+// This file chooses the homes for the data of imports and restores, with the plan and the ranks of home.go.
 
 // PlaceLoads returns the node for each load of a handover, or the reason why it can have none. A load that has a node keeps
 // it, and gets only the reason. The services of h take the place of all services of its stacks.
 //
 // A node must be able to run one replica of each service that needs the load. One that can run all of them is preferred.
 func (s *Scheduler) PlaceLoads(view *store.View, h *localvolume.Handover, now time.Time) (nodes []localvolume.Node, problems []error) {
-	loads := bundlesOf(view, h)
-	var least []*datagroup.Bundle
-	for _, b := range loads {
-		least = append(least, b.WithOneReplica())
-	}
-	for _, bundles := range [][]*datagroup.Bundle{loads, least} {
-		nodes, problems = s.Preview(view, now).placeLoads(h.Stacks, bundles)
+	for _, oneReplica := range []bool{false, true} {
+		loads := loadRequests(view, h)
+		for _, q := range loads {
+			q.oneReplica = oneReplica
+		}
+		nodes, problems = s.Preview(view, now).placeLoads(h.Stacks, loads)
 		if errors.Join(problems...) == nil {
 			break
 		}
@@ -43,17 +41,8 @@ func (s *Scheduler) CheckLoads(view *store.View, h *localvolume.Handover) error 
 	return errors.Join(problems...)
 }
 
-// ChooseStandby returns the option on the node that would be the best home for the data of a protection.
-func (s *Scheduler) ChooseStandby(view *store.View, p *datagroup.Protection, options []*localvolume.Standby, now time.Time) *localvolume.Standby {
-	if len(options) < 2 {
-		return cmp.Or(options...)
-	}
-	nodes, _ := s.Preview(view, now).placeLoads(nil, []*datagroup.Bundle{p.Bundle(options)}) // each option has room for the replicas
-	return options[slices.IndexFunc(options, func(o *localvolume.Standby) bool { return o.Node.ID == nodes[0].ID })]
-}
-
-// bundlesOf returns a bundle for each load.
-func bundlesOf(view *store.View, h *localvolume.Handover) (all []*datagroup.Bundle) {
+// loadRequests returns a request for each load.
+func loadRequests(view *store.View, h *localvolume.Handover) (all []*homeRequest) {
 	services := slices.DeleteFunc(slices.Collect(view.Services.All()), func(s *swarmv1.Service) bool {
 		return slices.Contains(h.Stacks, records.StackOf(s))
 	})
@@ -66,16 +55,42 @@ func bundlesOf(view *store.View, h *localvolume.Handover) (all []*datagroup.Bund
 		loadsByStack[l.Stack]++
 	}
 	for _, l := range h.Loads {
-		b := datagroup.BundleOf(view, l, services)
+		q := loadRequest(view, l, datagroup.SetOf(view, l.Names, services))
 		if loadsByStack[l.Stack] > 1 { // these were apart, as the replicas of a database are
-			b.Stack = ""
+			q.stack = ""
 		}
 		if h.Kind == localvolume.ImportMove && isHomeOfAll(view, l) { // its services neither change nor move
-			b = b.WithoutReplicas()
+			q.users = nil
 		}
-		all = append(all, b)
+		all = append(all, q)
 	}
 	return all
+}
+
+// loadRequest returns the request for the set of a load. If the load has a node, that is the only candidate.
+func loadRequest(view *store.View, l localvolume.Load, set *datagroup.Set) *homeRequest {
+	q := &homeRequest{stack: l.Stack, home: l.Node.ID, names: l.Names, users: set.Users}
+	beside := set.Beside(view)
+	nodes := byHostname(slices.Collect(view.Nodes.All()))
+	for _, n := range nodes {
+		lacksMount := slices.ContainsFunc(beside, func(r *localvolume.Record) bool { return datagroup.IsAbsentFrom(r, n.GetId()) })
+		if n.GetId() == l.Node.ID || l.Node.ID == "" && datagroup.CheckStaging(n) == nil && !lacksMount {
+			q.candidates = append(q.candidates, n)
+		}
+	}
+	// The homes of the data that stays beside the load come first, then its own, and then the machines that had it before.
+	for _, r := range slices.Concat(beside, set.Records) {
+		q.preferred = append(q.preferred, r.Node.ID)
+	}
+	for _, r := range set.Records {
+		q.preferred = append(q.preferred, records.Namesake(view, r.Node).GetId())
+	}
+	for _, n := range nodes {
+		if l.SavedOn != "" && n.GetDescription().GetHostname() == l.SavedOn {
+			q.preferred = append(q.preferred, n.GetId())
+		}
+	}
+	return q
 }
 
 // isHomeOfAll reports whether the node of a load has the current data of all its volumes.
@@ -84,8 +99,8 @@ func isHomeOfAll(view *store.View, l localvolume.Load) bool {
 	return l.Node.ID != "" && !slices.ContainsFunc(l.Names, isElsewhere)
 }
 
-// placeLoads is PlaceLoads for the bundles of the loads. The services and the data of the replaced stacks take no room.
-func (p Preview) placeLoads(replaced []string, loads []*datagroup.Bundle) (nodes []localvolume.Node, problems []error) {
+// placeLoads is PlaceLoads for the requests of the loads. The services and the data of the replaced stacks take no room.
+func (p Preview) placeLoads(replaced []string, loads []*homeRequest) (nodes []localvolume.Node, problems []error) {
 	view := p.round.view
 	for _, stack := range replaced {
 		for _, s := range records.ServicesOf(view, stack) {
@@ -94,34 +109,30 @@ func (p Preview) placeLoads(replaced []string, loads []*datagroup.Bundle) (nodes
 			}
 		}
 	}
-	// The other data counts for the spread of stacks. Its replicas that do not run take no room from data that may be in use.
-	var bundles []*datagroup.Bundle
-	for _, b := range datagroup.Bundles(view, nil, nil, nil) {
-		if b.Home != "" && !slices.Contains(replaced, b.Stack) {
-			bundles = append(bundles, b.WithoutReplicas())
-		}
-	}
-	plan := p.cs.planHomes(p.round, append(bundles, loads...))
-	for _, b := range loads {
-		nodes = append(nodes, localvolume.NodeOf(view.Nodes.Get(b.Home)))
-		problems = append(problems, plan.problemOfLoad(b))
+	requests := slices.DeleteFunc(presentHomes(view, p.round.dataSets()), func(q *homeRequest) bool {
+		return slices.Contains(replaced, q.stack)
+	})
+	plan := p.cs.planHomes(p.round, append(requests, loads...))
+	for _, q := range loads {
+		nodes = append(nodes, localvolume.NodeOf(view.Nodes.Get(q.home)))
+		problems = append(problems, plan.problemOfLoad(q))
 	}
 	return nodes, problems
 }
 
 // problemOfLoad returns the reason why the home that a load has got is no good, or nil.
-func (p *homePlan) problemOfLoad(b *datagroup.Bundle) error {
-	if len(b.Candidates) == 0 {
+func (p *homePlan) problemOfLoad(q *homeRequest) error {
+	if len(q.candidates) == 0 {
 		return records.Conflict("no node can take %s: that needs one which is up, has skep, and has the other "+
-			"paths of its services; see docker node ls", words.List(b.New))
+			"paths of its services; see docker node ls", words.List(q.names))
 	}
-	problem := p.problems[b.New[0]]
+	problem := p.problems[q.names[0]]
 	if problem == "" {
 		return nil
 	}
 	var unmet []string
-	for _, r := range p.replicas[b] {
-		if !records.MeetsConstraints(r.first().GetSpec(), p.round.view.Nodes.Get(b.Home)) {
+	for _, r := range p.replicas[q] {
+		if !records.MeetsConstraints(r.first().GetSpec(), p.round.view.Nodes.Get(q.home)) {
 			unmet = lists.AppendNew(unmet, constraint.Expressions(r.first().GetSpec())...)
 		}
 	}

@@ -33,7 +33,8 @@ type round struct {
 	// requeueAt is when the next round runs even if nothing changes. Zero means no timer.
 	requeueAt time.Time
 
-	// homePlan is nil until homePlanOf is called.
+	// sets is nil until dataSets is called, and homePlan until homePlanOf is.
+	sets     []*datagroup.Set
 	homePlan *homePlan
 	// reserved is nil if no waiting task competes for room.
 	reserved *reservations

@@ -86,14 +86,10 @@ func (cs *clusterState) reserveAtSite(r *round, g *group) []nodeset.Placement {
 	case site.Required, site.Allows(site.Node) && cs.waitsForRoom(g):
 		return nil
 	}
-	if site.NewStackData != "" {
-		home := cs.homePlanOf(r).homes[site.NewStackData]
-		if places := cs.reserveAllowed(r, g, []string{home}, site.Allows); len(places) > 0 {
+	if site.NewData != "" {
+		if places := cs.reserveForNewData(r, g); len(places) > 0 {
 			return places
 		}
-	}
-	if places := cs.reserveAllowed(r, g, site.Suitable, site.Allows); len(places) > 0 {
-		return places
 	}
 	if len(site.Restrictions) > 0 {
 		return cs.reserveAllowed(r, g, site.Restrictions[0].Candidates, site.Allows)

@@ -13,6 +13,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 )
 
@@ -87,22 +88,18 @@ func (cs *clusterState) reserveForFollowers(r *round, first *group, moving *data
 	}
 }
 
-// reserveTarget reserves one of the targets for the task of g. If it can, it keeps the task's data with the other data
-// that tasks mount together with it.
+// reserveTarget reserves one of the targets for the task of g. If the data moves only to join the task's other data, no other
+// node than that data's will do.
 func (cs *clusterState) reserveTarget(r *round, g *group, targets []string) (places []nodeset.Placement) {
-	linked := datagroup.Link(r.view, g.site.Volumes...)
-	for _, planned := range r.volumeMoves {
-		if slices.Contains(linked.Names, planned.volume) {
-			linked.Home = planned.placement.Node.GetId()
+	site := g.site
+	isToJoin := site.Apart != nil && tasksite.MayUse(r.view, g.first(), site.Node)
+	allows := func(id string) bool { return slices.Contains(targets, id) && (!isToJoin || id == site.Apart.Node.ID) }
+	cs.withoutPredecessor(g, func() {
+		places = cs.reserveBest(r, g, r.setWith(site.Record.Name), allows)
+		if len(places) == 0 { // the best one keeps its room for failovers
+			places = cs.reserveAllowed(r, g, targets, allows)
 		}
-	}
-	isTarget := func(id string) bool { return slices.Contains(targets, id) }
-	for _, nodes := range [][]string{{linked.Home}, linked.Suitable, targets} {
-		cs.withoutPredecessor(g, func() { places = cs.reserveAllowed(r, g, nodes, isTarget) })
-		if len(places) > 0 {
-			break
-		}
-	}
+	})
 	return places
 }
 

@@ -37,6 +37,9 @@ type Record struct {
 	Reserved bool `json:"reserved,omitempty"`
 	// StartsEmpty is set if a directory was given up, until it exists again. The next task's node creates a data path.
 	StartsEmpty bool `json:"startsEmpty,omitempty"`
+	// Unwritten is set while a reader has chosen Node for new data, and no writer has been assigned there. The data then
+	// moves to where its first writer can run.
+	Unwritten bool `json:"unwritten,omitempty"`
 	// Token is Facts.Token of the current data. While it is empty, the data is known only by its name.
 	Token string `json:"token,omitempty"`
 	// Writer is a container that is no task, and has written to the data since before a service did. Writers wait.
@@ -248,6 +251,7 @@ func (r *Record) reset(state State) {
 	*r = Record{
 		Name: r.Name, State: state, Owner: r.Owner, Stack: r.Stack, Target: r.Target,
 		Copies: r.Copies, Move: r.Move, LastMove: r.LastMove, StartsEmpty: r.StartsEmpty,
+		Unwritten: r.Unwritten && r.Move != nil && r.Move.Kind == PlainMove,
 	}
 }
 

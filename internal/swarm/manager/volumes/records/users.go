@@ -2,6 +2,7 @@ package records
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -103,8 +104,32 @@ func LastStarted(v *store.View, t *swarmv1.Task, volume string) *swarmv1.Task {
 type User struct {
 	Service *swarmv1.Service
 	Mount   localvolume.Mount
+	// Slot is the first slot that has the mount.
+	Slot uint64
+	// IsLeftOver is set if only tasks of an earlier spec have the mount.
+	IsLeftOver bool
 	// Tasks are its present and past tasks that mount the volume, the newest first.
 	Tasks []*swarmv1.Task
+
+	// ofService has a user for each volume of the service.
+	ofService []*User
+}
+
+// BindsAllReplicas reports whether each replica of the service, and not only that in Slot, belongs at the volume's home.
+func (u *User) BindsAllReplicas() bool {
+	isShared := !u.Mount.Writes || u.Mount.Exclusive || skeplabel.SharesData(u.Service.GetSpec().GetAnnotations())
+	return !u.Mount.PerSlot && isShared
+}
+
+// Beside returns the users of the other volumes that a replica mounts together with this one. The relation is symmetric.
+func (u *User) Beside() (all []*User) {
+	for _, other := range u.ofService {
+		shareReplica := other.Slot == u.Slot || u.BindsAllReplicas() || other.BindsAllReplicas()
+		if other != u && shareReplica && !u.IsLeftOver && !other.IsLeftOver {
+			all = append(all, other)
+		}
+	}
+	return all
 }
 
 // Name returns the name of the user's service.
@@ -132,12 +157,15 @@ func StopCommand(services ...*swarmv1.Service) string {
 }
 
 // Users returns the users of all local volumes, by volume. Services come before jobs, and older ones first.
-func Users(v *store.View) map[string][]*User {
+func Users(v *store.View) map[string][]*User { return UsersAmong(v, v.Services.All()) }
+
+// UsersAmong is Users for some services, which need not be stored.
+func UsersAmong(v *store.View, services iter.Seq[*swarmv1.Service]) map[string][]*User {
 	users := map[string][]*User{}
-	for s := range v.Services.All() {
+	for s := range services {
 		if MayUseVolumes(s) {
-			for name, u := range UsersIn(v, s) {
-				users[name] = append(users[name], u)
+			for _, u := range usersIn(s, localvolume.FirstSlot(s), v.Tasks.ByService(s.GetId())) {
+				users[u.Mount.Name] = append(users[u.Mount.Name], u)
 			}
 		}
 	}
@@ -165,22 +193,36 @@ func MayUseVolumes(s *swarmv1.Service) bool {
 	return HasSite(current) || HasSite(previous) || len(s.GetAnonymousVolumes()) > 0
 }
 
-// UsersIn returns the part of Users for one service: the volumes of its spec and of its tasks that have not ended.
-func UsersIn(v *store.View, s *swarmv1.Service) map[string]*User {
-	uses := map[string]*User{}
-	for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
-		uses[m.Name] = &User{Service: s, Mount: m}
+// UserOf returns how a new task of s would mount a volume, in whichever slot, or nil.
+func UserOf(s *swarmv1.Service, volume string) *User {
+	slot, _, isMounted := localvolume.SlotWith(s, volume)
+	if !isMounted {
+		return nil
 	}
-	all := slices.SortedFunc(v.Tasks.ByService(s.GetId()), func(a, b *swarmv1.Task) int { return ByAge(b, a) })
-	for _, t := range all {
+	all := usersIn(s, slot, slices.Values([]*swarmv1.Task{}))
+	return all[slices.IndexFunc(all, func(u *User) bool { return u.Mount.Name == volume })]
+}
+
+// usersIn returns a user for each volume that the spec of a service gives to one slot, and for each further one of its tasks.
+// It is the only function that finds out which volumes are mounted together.
+func usersIn(s *swarmv1.Service, slot uint64, ofService iter.Seq[*swarmv1.Task]) (all []*User) {
+	byName := map[string]*User{}
+	add := func(u *User) {
+		byName[u.Mount.Name] = u
+		all = append(all, u)
+	}
+	for _, m := range localvolume.MountsOfSlot(s, slot) {
+		add(&User{Service: s, Mount: m, Slot: slot})
+	}
+	for _, t := range slices.SortedFunc(ofService, func(a, b *swarmv1.Task) int { return ByAge(b, a) }) {
 		if t.GetDesiredState() == swarmv1.TaskState_REMOVE {
 			continue
 		}
 		for _, m := range localvolume.MountsOf(s, t) {
-			if uses[m.Name] == nil && (tasks.Wanted(t) || m.PerSlot) {
-				uses[m.Name] = &User{Service: s, Mount: m}
+			if byName[m.Name] == nil && (tasks.Wanted(t) || m.PerSlot) {
+				add(&User{Service: s, Mount: m, Slot: t.GetSlot(), IsLeftOver: !m.PerSlot || t.GetSlot() == slot})
 			}
-			if u := uses[m.Name]; u != nil {
+			if u := byName[m.Name]; u != nil {
 				u.Tasks = append(u.Tasks, t)
 				if tasks.Active(t) && m.NeedsHome && !u.Mount.NeedsHome {
 					u.Mount = m // from the previous spec
@@ -188,7 +230,10 @@ func UsersIn(v *store.View, s *swarmv1.Service) map[string]*User {
 			}
 		}
 	}
-	return uses
+	for _, u := range all {
+		u.ofService = all
+	}
+	return all
 }
 
 type object interface {

@@ -28,7 +28,7 @@ func HomesOf(data *stackdata.Data, stack string) (h StackHomes) {
 	v := data.View
 	homes := map[string]string{}
 	belongs := func(u *records.User) bool { return localvolume.HomeStack(u.Service, u.Mount) == stack }
-	for _, name := range slices.Sorted(maps.Keys(data.Users)) {
+	for _, name := range data.Names {
 		if !slices.ContainsFunc(data.Users[name], belongs) {
 			continue
 		}

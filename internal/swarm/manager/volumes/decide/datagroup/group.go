@@ -2,59 +2,30 @@ package datagroup
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/lists"
-	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
-	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// This file decides which data on a node goes together. move.go decides where it can go.
-//
-// A follower is a service that must run at the home of a volume, as a writer or as a reader.
-//
-// A part is data that cannot be separated without stopping a follower. With each volume, it has
-//
-//   - the directories that contain the volume, or that the volume contains,
-//   - the anonymous volumes and data paths of each follower,
-//   - the other data of each writer, and of each follower in the volume's stack. Data stays out if the follower only
-//     reads it, and it belongs to a service outside of the stack.
-//
-// A group is all parts that a stack has at one home. Outside of stacks, it is one part.
-//
-// A move takes the part of the volume that was named, and each other part if its followers are allowed on the target.
-// So a service that is tied to the home keeps only its own part there. Lack of room never splits a group: the move is
-// refused. A move that a new constraint causes takes only the one part.
-//
-// A standby is made of parts too, but only the services with the label skep.standby count as the stack; see Protection.
-
-// Group is a set of volumes on one node that go together.
+// Group is the parts that leave a node together. That of a move has all parts that a stack has at one home. Outside of stacks,
+// it has one part.
 type Group struct {
-	// Records begins with the volume that was asked for.
-	Records []*localvolume.Record
-	// Followers are the services that must run at the home of one of the volumes.
+	// The records of Set begin with the volume that was asked for.
+	Set
+	// Followers are the services of the users.
 	Followers []*swarmv1.Service
 
 	scope
-	// required are the followers that a target must suit, and replicas are their tasks that need room there.
-	required []*swarmv1.Service
+	// required are the users that a target must suit, and replicas are their tasks that need room there.
+	required []*records.User
 	replicas []*swarmv1.Task
-	// parts are what union has joined. The first part has Records[0].
+	// parts are what Union has joined. The first part has Records[0].
 	parts []*Group
-}
-
-// scope is what groups are computed from.
-type scope struct {
-	view  *store.View
-	users map[string][]*records.User
-	// forStandby limits a stack to its services with the label skep.standby.
-	forStandby bool
 }
 
 // NewGroup returns the group of a volume, or an error that says why the volume cannot move now.
@@ -72,11 +43,11 @@ func NewGroup(data *stackdata.Data, volume string) (*Group, error) {
 
 // GroupOf is like NewGroup, but checks nothing.
 func GroupOf(data *stackdata.Data, first *localvolume.Record) *Group {
-	in := scope{view: data.View, users: data.Users}
+	in := newScope(data, forMove)
 	g := Union(in.partOf(first))
 	stack := g.stack()
-	for _, name := range slices.Sorted(maps.Keys(data.Users)) {
-		if r := g.neighbor(name); r != nil && stack != "" && in.homeStack(r) == stack {
+	for _, name := range data.Names {
+		if r := in.placedOn(first.Node, name); r != nil && !g.Has(name) && stack != "" && in.homeStack(r) == stack {
 			g = Union(append(g.parts, in.partOf(r))...)
 		}
 	}
@@ -85,34 +56,42 @@ func GroupOf(data *stackdata.Data, first *localvolume.Record) *Group {
 
 // StandbyPart returns the part of a volume as a standby has it.
 func StandbyPart(data *stackdata.Data, first *localvolume.Record) *Group {
-	return scope{view: data.View, users: data.Users, forStandby: true}.partOf(first)
+	return newScope(data, forStandby).partOf(first)
 }
 
-// To returns what a move to a node takes of the group. automatic is MoveRequest.Automatic.
+// To returns what a move to a node takes of the group: the first part, and each other one whose followers are allowed there.
+// Lack of room never splits a group. automatic is MoveRequest.Automatic. Unless such a move is for a drain, it is for one
+// service, and takes only its part.
 func (g *Group) To(n *swarmv1.Node, automatic bool) *Group {
-	isForConstraint := automatic && tasks.NodeKeepsTasks(g.view.Nodes.Get(g.Home().ID))
+	home := g.view.Nodes.Get(g.Home().ID)
+	if automatic && tasks.NodeKeepsTasks(home) {
+		return Union(g.parts[0]).forService(n)
+	}
 	return Union(slices.DeleteFunc(slices.Clone(g.parts), func(part *Group) bool {
-		lacksTime := isShuttingDown(g.view.Nodes.Get(g.Home().ID)) && Union(g.parts[0], part).lease() == nil
-		return part != g.parts[0] && (isForConstraint || lacksTime || Union(part).CheckAllowed(n) != nil)
+		lacksTime := isShuttingDown(home) && Union(g.parts[0], part).lease() == nil
+		return part != g.parts[0] && (lacksTime || Union(part).CheckAllowed(n) != nil)
 	})...)
+}
+
+// forService returns what a service takes of its part to a node. Readers that came before the first writer of a volume must not
+// hold that writer back, or the order of their creation would decide whether it runs. So they come along only if they can, and
+// if that stops no third service.
+func (g *Group) forService(n *swarmv1.Node) *Group {
+	first := g.Records[0]
+	if n == nil || !first.Unwritten {
+		return g
+	}
+	users := records.Services(g.data.Users[first.Name])
+	stopsOthers := slices.ContainsFunc(g.Followers, func(s *swarmv1.Service) bool { return !slices.Contains(users, s) })
+	alone := newScope(g.data, forWriter).partOf(first)
+	if len(alone.Users) > 0 && (stopsOthers || g.CheckHost(n) != nil) {
+		return Union(alone)
+	}
+	return g
 }
 
 // Home returns the node with the current data.
 func (g *Group) Home() localvolume.Node { return g.Records[0].Node }
-
-// Has reports whether a volume is in the group.
-func (g *Group) Has(volume string) bool {
-	return slices.ContainsFunc(g.Records, func(r *localvolume.Record) bool { return r.Name == volume })
-}
-
-// neighbor returns the record of a volume that is at the group's home and not in the group, or else nil.
-func (g *Group) neighbor(volume string) *localvolume.Record {
-	r := records.Get(g.view, volume)
-	if r == nil || r.State != localvolume.Placed || r.Node.ID != g.Home().ID || g.Has(volume) {
-		return nil
-	}
-	return r
-}
 
 // Union returns the group of one or more parts.
 func Union(parts ...*Group) *Group {
@@ -123,6 +102,7 @@ func Union(parts ...*Group) *Group {
 				g.Records = append(g.Records, r)
 			}
 		}
+		g.Users = lists.AppendNew(g.Users, part.Users...)
 		g.Followers = lists.AppendNew(g.Followers, part.Followers...)
 		g.required = lists.AppendNew(g.required, part.required...)
 		g.addReplicas(part.replicas...)
@@ -138,78 +118,33 @@ func (g *Group) stack() (name string) {
 	return name
 }
 
-// homeStack returns the stack that keeps a volume at its home, or "". Mounting the data of another owner does not count.
-func (in scope) homeStack(r *localvolume.Record) string {
-	for _, u := range in.users[r.Name] {
-		stack := localvolume.HomeStack(u.Service, u.Mount)
-		isOwn := stack != "" && (r.Owner == "" || r.Stack == stack)
-		if isOwn && (!in.forStandby || AsksForStandby(u, r)) {
-			return stack
-		}
-	}
-	return ""
-}
-
 // partOf returns the part of a volume.
 func (in scope) partOf(first *localvolume.Record) *Group {
-	g := &Group{scope: in, Records: []*localvolume.Record{first}}
-	for i := 0; i < len(g.Records); i++ {
-		r := g.Records[i]
-		for _, u := range in.users[r.Name] {
-			if IsFollower(u, r) {
-				g.addFollower(u, in.homeStack(r))
-			}
-		}
-		if !localvolume.IsDirectory(r.Name) {
-			continue
-		}
-		for _, name := range slices.Sorted(maps.Keys(in.users)) {
-			if localvolume.Overlap(name, r.Name) && g.neighbor(name) != nil {
-				g.Records = append(g.Records, g.neighbor(name))
-			}
-		}
+	g := &Group{scope: in, Set: *in.connect(first, in.takenAlong)}
+	for _, u := range g.Users {
+		g.addFollower(u)
 	}
 	return g
 }
 
-// IsFollower reports whether a user must run at the home of a volume.
-func IsFollower(u *records.User, r *localvolume.Record) bool {
-	return u.Mount.Bound && !skeplabel.IsOneOff(u.Service) && r.SeparateCopy(u.Name()) == nil
-}
-
-// addFollower adds the user of a volume to a part, with the data that it takes along. stack is the volume's homeStack.
-func (g *Group) addFollower(u *records.User, stack string) {
+// addFollower adds what a user needs on the target of a part.
+func (g *Group) addFollower(u *records.User) {
 	s := u.Service
-	writes := u.Mount.WritesAtHome()
-	counts := !g.forStandby || StandbyInterval(s) > 0
-	// A reader has no say in the target if it cannot run at the home either.
-	isRequired := writes || (counts && records.MeetsConstraints(s.GetSpec().GetTask(), g.view.Nodes.Get(g.Home().ID)))
 	g.Followers = lists.AppendNew(g.Followers, s)
-	if isRequired {
-		g.required = lists.AppendNew(g.required, s)
+	writes := u.Mount.WritesAtHome()
+	// A reader has no say in the target if it cannot run at the home either.
+	if !writes && (!g.counts(s) || !records.MeetsConstraints(s.GetSpec().GetTask(), g.view.Nodes.Get(g.Home().ID))) {
+		return
 	}
-	slot := localvolume.FirstSlot(s)
-	if u.Mount.Exclusive && len(u.Tasks) > 0 {
-		slot = u.Tasks[0].GetSlot()
+	if !slices.Contains(records.Services(g.required), s) {
+		g.required = append(g.required, u)
 	}
-	mounts := localvolume.MountsOfSlot(s, slot)
 	for _, t := range u.Tasks {
-		if m, _ := records.MountOf(g.view, t, u.Mount.Name); !m.Bound || !tasks.Active(t) {
+		if !tasks.Active(t) {
 			continue
 		}
-		mounts = append(mounts, localvolume.MountsOfSlot(s, t.GetSlot())...)
-		if writes || (isRequired && records.LastStarted(g.view, t, "") != nil) {
+		if m, _ := records.MountOf(g.view, t, u.Mount.Name); m.Bound && (writes || records.LastStarted(g.view, t, "") != nil) {
 			g.addReplicas(t)
-		}
-	}
-	isOfStack := counts && stack != "" && stack == records.StackOf(s)
-	for _, m := range mounts {
-		switch r := g.neighbor(m.Name); {
-		case r == nil, !m.NeedsHome:
-		case m.Target != "", m.IsDataPath,
-			MayMove(m, r) && (writes || isOfStack),
-			isOfStack && g.homeStack(r) == stack:
-			g.Records = append(g.Records, r)
 		}
 	}
 }
@@ -223,6 +158,3 @@ func (g *Group) addReplicas(all ...*swarmv1.Task) {
 		}
 	}
 }
-
-// MayMove reports whether a task with this mount may cause a move: it writes to the volume, or no service ever did.
-func MayMove(m localvolume.Mount, r *localvolume.Record) bool { return m.Writes || r.Owner == "" }

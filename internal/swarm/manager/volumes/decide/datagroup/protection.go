@@ -2,7 +2,6 @@ package datagroup
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -32,11 +31,11 @@ type Protection struct {
 	renewable []*localvolume.Standby
 	// warning is a problem that does not stop the rounds, or empty.
 	warning string
-	*surroundings
+	*swarmFacts
 }
 
-// surroundings is what all protections of a view share.
-type surroundings struct {
+// swarmFacts has what all protections of a view share.
+type swarmFacts struct {
 	all []*Protection
 	// stacks has the services of each stack, without the jobs of skep run.
 	stacks  map[string][]*swarmv1.Service
@@ -56,21 +55,18 @@ func AsksForStandby(u *records.User, r *localvolume.Record) bool {
 
 // Protections returns all protections. No volume is in two of them.
 func Protections(v *store.View) (all []*Protection) {
-	var users map[string][]*records.User
-	for s := range v.Services.Unordered() {
-		if StandbyInterval(s) > 0 {
-			users = records.Users(v)
-			break
-		}
+	if !slices.ContainsFunc(slices.Collect(v.Services.Unordered()), func(s *swarmv1.Service) bool { return StandbyInterval(s) > 0 }) {
+		return nil
 	}
-	in, taken := scope{view: v, users: users, forStandby: true}, map[string]bool{}
-	for _, name := range slices.Sorted(maps.Keys(users)) {
+	data := stackdata.Read(v)
+	taken := map[string]bool{}
+	for _, name := range data.Names {
 		r := records.Get(v, name)
 		asks := func(u *records.User) bool { return AsksForStandby(u, r) }
-		if r == nil || r.NeverHadHome() || taken[name] || !slices.ContainsFunc(users[name], asks) {
+		if r == nil || r.NeverHadHome() || taken[name] || !slices.ContainsFunc(data.Users[name], asks) {
 			continue
 		}
-		part := in.partOf(r)
+		part := StandbyPart(data, r)
 		part.Records = slices.DeleteFunc(part.Records, func(r *localvolume.Record) bool { return taken[r.Name] })
 		for _, r := range part.Records {
 			taken[r.Name] = true
@@ -81,14 +77,14 @@ func Protections(v *store.View) (all []*Protection) {
 		return nil
 	}
 	standbys := records.Standbys(v)
-	shared := &surroundings{all: all, stacks: servicesByStack(v), demands: Demands(v)}
+	shared := &swarmFacts{all: all, stacks: servicesByStack(v), demands: Demands(v)}
 	for _, p := range all {
-		p.surroundings = shared
+		p.swarmFacts = shared
 		for _, s := range p.Followers {
 			p.Interval = min(p.Interval, cmp.Or(StandbyInterval(s), p.Interval))
 		}
 		for _, s := range standbys {
-			p.claim(s, taken)
+			p.addStandby(s, taken)
 		}
 	}
 	return all
@@ -126,8 +122,8 @@ func (g *Group) canHaveStandby() bool {
 	return slices.ContainsFunc(slices.Collect(g.view.Nodes.All()), func(n *swarmv1.Node) bool { return g.checkStandby(n) == nil })
 }
 
-// claim adds a standby if it has some of the current data. protected has the volumes of all protections.
-func (p *Protection) claim(s *localvolume.Standby, protected map[string]bool) {
+// addStandby adds a standby if it has some of the current data. protected has the volumes of all protections.
+func (p *Protection) addStandby(s *localvolume.Standby, protected map[string]bool) {
 	if !slices.ContainsFunc(p.Records, func(r *localvolume.Record) bool { _, isCopied := s.Tokens[r.Name]; return isCopied }) {
 		return
 	}

@@ -7,27 +7,19 @@ import (
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
-	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// This file decides which nodes may have the standby of a protection.
+// This file decides which nodes may have the standby of a protection. The scheduler chooses among them.
 
-// getsNoLease reports whether the node of a standby rules out the automatic failover that was asked for.
-func (p *Protection) getsNoLease(s *localvolume.Standby) bool {
-	return p.FailsOver() && (IsNeededForMajority(p.view, s.Node.ID) || CheckLeaseSupport(p.view, s.Node.ID) != nil)
-}
-
-// Options returns the standbys that the next round may go to, or the reason why there is no round now. If there are several,
-// the scheduler chooses. A new standby has no ID.
+// Options returns the standbys that the next round may go to, or the reason why there is no round now. A new standby has no ID.
 //
-// A standby keeps its node until it is stale or drained, so that a reboot does not cause a copy of all data. It also changes
-// to a former home that has returned, and to another node if its own could no longer run the replicas.
+// A standby keeps its node until it is stale or drained, so that a reboot does not cause a copy of all data. Until then, the only
+// other options are former homes that have returned, unless its own node could no longer run the replicas.
 func (p *Protection) Options(v *store.View, now time.Time) (options []*localvolume.Standby, obstacle string) {
 	names := slices.Sorted(maps.Keys(p.Tokens()))
 	if len(names) == 0 {
@@ -40,7 +32,7 @@ func (p *Protection) Options(v *store.View, now time.Time) (options []*localvolu
 	}
 	// If data in use is lost or in doubt, the rest keeps its copy of the same moment.
 	isSettled := func(name string) bool {
-		return len(p.users[name]) == 0 || records.Get(v, name).State == localvolume.Placed
+		return len(p.data.Users[name]) == 0 || records.Get(v, name).State == localvolume.Placed
 	}
 	for _, s := range p.Standbys {
 		names = append(names, slices.DeleteFunc(records.WithoutAbandoned(v, s).Volumes(), isSettled)...)
@@ -51,11 +43,11 @@ func (p *Protection) Options(v *store.View, now time.Time) (options []*localvolu
 	if len(p.Standbys) > 0 && !p.Standbys[0].Time.IsZero() && !p.IsStale(p.Standbys[0], now) {
 		n := v.Nodes.Get(p.Standbys[0].Node.ID)
 		isLeaving := tasks.Availability(n) == swarmv1.NodeSpec_DRAIN && !tasks.NodeKeepsData(n)
-		if n != nil && !isLeaving && !p.getsNoLease(p.Standbys[0]) && p.CheckConstraints(n) == nil {
+		if n != nil && !isLeaving && !p.getsNoLease(n) && p.CheckConstraints(n) == nil {
 			return p.optionsBeside(n, now)
 		}
 	}
-	return p.bestCandidates(now)
+	return p.candidates(now)
 }
 
 // optionsBeside is Options for a standby that is up to date on a node.
@@ -63,16 +55,56 @@ func (p *Protection) optionsBeside(n *swarmv1.Node, now time.Time) (options []*l
 	if err := p.checkReceiver(n); err != nil {
 		return nil, err.Error()
 	}
-	if former := p.betterFormerHome(n, now); former != nil {
-		return []*localvolume.Standby{former}, ""
-	}
 	if p.checkRoom(n, nil, p.demandsBefore(n)...) != nil {
-		if others, _ := p.bestCandidates(now); len(others) > 0 {
+		if others, _ := p.candidates(now); len(others) > 0 {
 			return others, ""
 		}
 	}
-	// Even without room for the replicas, the copy is worth having.
-	return []*localvolume.Standby{p.standbyOn(n, now)}, ""
+	options = append(options, p.standbyOn(n, now)) // even without room for the replicas, the copy is worth having
+	for _, left := range p.Records[0].Mountable() {
+		former := p.view.Nodes.Get(left.Node.ID)
+		if former != n && p.isFormerHome(left.Node.ID) && p.checkStandby(former, p.demandsBefore(former)...) == nil {
+			options = append(options, p.standbyOn(former, now))
+		}
+	}
+	return options, ""
+}
+
+// NodeFacts is what the scheduler cannot find out about the node of a standby.
+type NodeFacts struct {
+	// LacksMount is set if a follower mounts something without a home that the node lacks.
+	LacksMount bool
+	// GetsNoLease is set if the node rules out the automatic failover that was asked for.
+	GetsNoLease bool
+	// IsFormerHome is set if a move has left the data there, so that the node needs only the changes.
+	IsFormerHome bool
+	// Coming counts the standbys that the node has for the other data of the same home. They would take over together.
+	Coming int
+}
+
+// FactsOf returns the facts about a node that may get the standby.
+func (p *Protection) FactsOf(n *swarmv1.Node) NodeFacts {
+	facts := NodeFacts{LacksMount: p.checkMounts(n) != nil, GetsNoLease: p.getsNoLease(n), IsFormerHome: p.isFormerHome(n.GetId())}
+	for _, other := range p.all {
+		if other == p || other.Home().ID != p.Home().ID || len(other.Standbys) == 0 {
+			continue
+		}
+		// Of a standby that is changing its node, the new one counts.
+		latest := slices.MaxFunc(other.Standbys, func(a, b *localvolume.Standby) int { return a.Created.Compare(b.Created) })
+		if latest.Node.ID == n.GetId() {
+			facts.Coming++
+		}
+	}
+	return facts
+}
+
+func (p *Protection) getsNoLease(n *swarmv1.Node) bool {
+	return p.FailsOver() && (IsNeededForMajority(p.view, n.GetId()) || CheckLeaseSupport(p.view, n.GetId()) != nil)
+}
+
+func (p *Protection) isFormerHome(nodeID string) bool {
+	left := p.Records[0].CopyOn(nodeID)
+	return left != nil && left.Origin == localvolume.Moved && !left.Declined
 }
 
 // Interim returns the standby that gets rounds while next is being made on another node, or nil.
@@ -87,56 +119,20 @@ func (p *Protection) Interim(next *localvolume.Standby) *localvolume.Standby {
 	return newest
 }
 
-// betterFormerHome returns a standby on a node that the data has moved away from, if that node would have fewer homes after
-// a failover than the present node of the standby. After a reboot, it has none, and needs only the changes.
-func (p *Protection) betterFormerHome(present *swarmv1.Node, now time.Time) *localvolume.Standby {
-	for _, left := range p.Records[0].Mountable() {
-		n := p.view.Nodes.Get(left.Node.ID)
-		if left.Origin != localvolume.Moved || left.Declined || n == present || p.checkReceiver(n) != nil {
-			continue
-		}
-		s := p.standbyOn(n, now)
-		hasFullDisk := extension.DiskOf(n.GetDescription()) != extension.DiskOK
-		if hasFullDisk || p.getsNoLease(s) || p.checkMounts(n) != nil || p.checkRoom(n, nil, p.demandsBefore(n)...) != nil {
-			continue
-		}
-		homes := HomesByNode(&stackdata.Data{View: p.view, Users: p.users})
-		coming := p.comingWith()
-		if len(homes[n.GetId()])+coming[n.GetId()] < len(homes[present.GetId()])+coming[present.GetId()] {
-			return s
-		}
-	}
-	return nil
-}
-
 // HomesByNode returns the stacks, and the services outside of stacks, that have data in use on each node, by its ID. Each is
 // given by one of its records.
 func HomesByNode(data *stackdata.Data) map[string][]*localvolume.Record {
 	homes := map[string][]*localvolume.Record{}
-	for _, name := range slices.Sorted(maps.Keys(data.Users)) {
+	for _, name := range data.Names {
 		r := records.GetOrNew(data.View, name)
 		hasSameOwner := func(other *localvolume.Record) bool {
 			return cmp.Or(other.Stack, other.Owner) == cmp.Or(r.Stack, r.Owner)
 		}
-		if home := nextHome(r); r.State == localvolume.Placed && r.Owner != "" && !slices.ContainsFunc(homes[home], hasSameOwner) {
+		if home := NextHome(r); r.State == localvolume.Placed && r.Owner != "" && !slices.ContainsFunc(homes[home], hasSameOwner) {
 			homes[home] = append(homes[home], r)
 		}
 	}
 	return homes
-}
-
-// comingWith counts the standbys of the other data at the same home, by the ID of their node. They would take over together.
-// Of a standby that is changing its node, it counts the new one.
-func (p *Protection) comingWith() map[string]int {
-	coming := map[string]int{}
-	for _, other := range p.all {
-		if other == p || other.Home().ID != p.Home().ID || len(other.Standbys) == 0 {
-			continue
-		}
-		latest := slices.MaxFunc(other.Standbys, func(a, b *localvolume.Standby) int { return a.Created.Compare(b.Created) })
-		coming[latest.Node.ID]++
-	}
-	return coming
 }
 
 // demandsBefore returns the demands that would get their room on a node before the protected data, if its home were lost.
@@ -153,54 +149,9 @@ func (p *Protection) demandsBefore(n *swarmv1.Node) (earlier []*Demand) {
 	return earlier
 }
 
-// bestCandidates is Options for a standby that may go to any node.
-func (p *Protection) bestCandidates(now time.Time) (options []*localvolume.Standby, obstacle string) {
-	candidates, obstacle := p.candidates(now)
-	if len(candidates) == 0 {
-		return nil, "no other node can run the replica" + obstacle
-	}
-	best := slices.MinFunc(candidates, p.compare)
-	options = slices.DeleteFunc(candidates, func(s *localvolume.Standby) bool { return p.compare(s, best) > 0 })
-	// Of the nodes that the scheduler finds equal, it takes the first. That is one which the data has moved away from, because
-	// it needs only the changes, or else the one with the hostname after the home's.
-	lacksCopy := func(s *localvolume.Standby) bool {
-		left := p.Records[0].CopyOn(s.Node.ID)
-		return left == nil || left.Origin != localvolume.Moved
-	}
-	home := p.Home().Hostname
-	slices.SortFunc(options, func(a, b *localvolume.Standby) int {
-		return cmp.Or(lists.CompareBools(lacksCopy(a), lacksCopy(b)),
-			lists.CompareBools(a.Node.Hostname < home, b.Node.Hostname < home), cmp.Compare(a.Node.Hostname, b.Node.Hostname))
-	})
-	return options, ""
-}
-
-// compare orders two standbys by what the scheduler does not know: past failures, the lease, and the data that is there already.
-func (p *Protection) compare(a, b *localvolume.Standby) int {
-	// A node that lacks a mount is better than none: a user can provide that later, but not the data.
-	lacksMount := func(s *localvolume.Standby) bool { return p.checkMounts(p.view.Nodes.Get(s.Node.ID)) != nil }
-	return cmp.Or(a.Unfit.Compare(b.Unfit), lists.CompareBools(lacksMount(a), lacksMount(b)),
-		lists.CompareBools(p.getsNoLease(a), p.getsNoLease(b)),
-		b.Time.Compare(a.Time), lists.CompareBools(a.ID == "", b.ID == ""))
-}
-
-// Bundle returns the protected data as it would need a home on the node of one of some standbys.
-func (p *Protection) Bundle(options []*localvolume.Standby) *Bundle {
-	b := BundleOf(p.view, localvolume.Load{Names: records.NamesOf(p.Records)}, p.Followers)
-	for _, u := range b.users {
-		b.Stack = cmp.Or(b.Stack, localvolume.HomeStack(u.Service, u.Mount))
-	}
-	b.Coming = p.comingWith()
-	b.Preferred = nil
-	b.Candidates = nil
-	for _, s := range options {
-		b.Candidates = append(b.Candidates, p.view.Nodes.Get(s.Node.ID))
-	}
-	return b
-}
-
-// candidates returns a standby for each suitable node, and the reason why one of the others is not suitable.
-func (p *Protection) candidates(now time.Time) (all []*localvolume.Standby, example string) {
+// candidates is Options for a standby that may go to any node.
+func (p *Protection) candidates(now time.Time) (all []*localvolume.Standby, obstacle string) {
+	var example string
 	for n := range p.view.Nodes.All() {
 		switch err := p.checkStandby(n, p.demandsBefore(n)...); {
 		case n.GetId() == p.Home().ID:
@@ -210,7 +161,10 @@ func (p *Protection) candidates(now time.Time) (all []*localvolume.Standby, exam
 			all = append(all, p.standbyOn(n, now))
 		}
 	}
-	return all, example
+	if len(all) == 0 {
+		return nil, "no other node can run the replica" + example
+	}
+	return all, ""
 }
 
 // standbyOn returns the newest standby on a node that a round may go to, or else a new one.

@@ -112,16 +112,16 @@ func (g *Group) CheckHost(n *swarmv1.Node, earlier ...*Demand) error {
 
 // CheckConstraints returns an error if a node does not meet the constraints of the followers that have a say.
 func (g *Group) CheckConstraints(n *swarmv1.Node) error {
-	for _, s := range g.required {
-		if !records.MeetsConstraints(s.GetSpec().GetTask(), n) {
-			return records.Conflict("node %s does not meet the constraints of service %s; change them first", localvolume.NodeOf(n), records.NameOf(s))
+	for _, u := range g.required {
+		if !records.MeetsConstraints(u.Service.GetSpec().GetTask(), n) {
+			return records.Conflict("node %s does not meet the constraints of service %s; change them first", localvolume.NodeOf(n), u.Name())
 		}
 	}
 	return nil
 }
 
-// isAbsentFrom reports whether a node lacks data that has no home, such as a path of the machines. r may be nil.
-func isAbsentFrom(r *localvolume.Record, nodeID string) bool {
+// IsAbsentFrom reports whether a node lacks data that has no home, such as a path of the machines. r may be nil.
+func IsAbsentFrom(r *localvolume.Record, nodeID string) bool {
 	hasNoHome := r != nil && (r.State == localvolume.Shared || r.PerNode)
 	return hasNoHome && !slices.Contains(r.Candidates, nodeID)
 }
@@ -129,11 +129,11 @@ func isAbsentFrom(r *localvolume.Record, nodeID string) bool {
 // checkMounts returns an error if a follower mounts something without a home that a node lacks.
 func (g *Group) checkMounts(n *swarmv1.Node) error {
 	target := localvolume.NodeOf(n)
-	for _, s := range g.required {
-		for _, m := range localvolume.MountsOfSlot(s, localvolume.FirstSlot(s)) {
-			r, _ := records.RecordFor(g.view, m)
-			if isAbsentFrom(r, target.ID) {
-				return records.Conflict("node %s lacks %s, which service %s mounts; provide it there first", target, r.Name, records.NameOf(s))
+	for _, u := range g.required {
+		for _, other := range u.Beside() {
+			r, _ := records.RecordFor(g.view, other.Mount)
+			if IsAbsentFrom(r, target.ID) {
+				return records.Conflict("node %s lacks %s, which service %s mounts; provide it there first", target, r.Name, u.Name())
 			}
 		}
 	}
@@ -211,6 +211,9 @@ func checkActive(n *swarmv1.Node) error {
 	}
 	return nil
 }
+
+// CheckStaging returns an error if a node cannot stage the data of an import or a restore now.
+func CheckStaging(n *swarmv1.Node) error { return checkEnd(n, localvolume.NodeOf(n)) }
 
 // checkEnd returns an error if n cannot be the source or the target of a move.
 func checkEnd(n *swarmv1.Node, name localvolume.Node) error {

@@ -3,7 +3,6 @@ package stackdata
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/docker/go-units"
@@ -65,11 +64,11 @@ func Of(v *store.View, services []*swarmv1.Service) (items []Item) {
 		for _, u := range uses {
 			items = append(items, itemOf(v, u))
 		}
-		mounted := records.UsersIn(v, s)
-		for _, name := range slices.Sorted(maps.Keys(mounted)) {
+		mounted := ReadFor(v, slices.Values([]*swarmv1.Service{s}))
+		for _, name := range mounted.Names {
 			isListed := slices.ContainsFunc(uses, func(u Use) bool { return u.Name == name })
-			if !isListed && mounted[name].Mount.NeedsHome {
-				item := itemOf(v, Use{Mount: mounted[name].Mount, Service: s})
+			if m := mounted.Users[name][0].Mount; !isListed && m.NeedsHome {
+				item := itemOf(v, Use{Mount: m, Service: s})
 				item.IsLeftOver = true
 				items = append(items, item)
 			}

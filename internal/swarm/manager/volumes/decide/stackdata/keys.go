@@ -1,15 +1,12 @@
 package stackdata
 
 import (
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/lib/lists"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
-	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
@@ -46,23 +43,4 @@ func NamesByKeys(keys map[string][]string, names []string) map[string]string {
 		}
 	}
 	return byKey
-}
-
-// WhyShared says why some data of a stack must not be replaced by that of another stack, or returns "". Two stacks of one Compose
-// file share an external volume, or one with a fixed name or path, and that has production's present data.
-func (d *Data) WhyShared(stack, data string) string {
-	for _, name := range slices.Sorted(maps.Keys(d.Users)) {
-		if name != data && !localvolume.IsInside(name, data) && !localvolume.IsInside(data, name) {
-			continue
-		}
-		for _, u := range d.Users[name] {
-			if records.StackOf(u.Service) != stack && u.Mount.WritesAtHome() {
-				return "the service " + u.Name() + " has it too"
-			}
-		}
-	}
-	if owner := records.GetOrNew(d.View, data).Stack; owner != "" && owner != stack {
-		return "it belongs to the stack " + owner
-	}
-	return ""
 }

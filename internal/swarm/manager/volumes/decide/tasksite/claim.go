@@ -37,9 +37,14 @@ func Claim(tx *store.Tx, settings localvolume.Settings, t *swarmv1.Task) error {
 		mayClaim := isBound && isClaimable(r) && !r.Unverified
 		if mayClaim && (r.State == localvolume.New || slices.Contains(r.Candidates, nodeID)) {
 			r.Place(localvolume.NodeOf(tx.Nodes.Get(nodeID)), false)
+			r.Unwritten = true
 			if m.WritesAtHome() {
 				r.SetOwner(service, m.Target)
 			}
+		}
+		if isBound && m.Writes && r.Unwritten {
+			r.Unwritten = false
+			changed = true
 		}
 		if r != nil && !r.Created && r.Node.ID == nodeID {
 			r.Claimant, changed = t.GetId(), true

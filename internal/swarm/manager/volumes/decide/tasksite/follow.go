@@ -14,12 +14,17 @@ import (
 
 // Follows reports whether the volume that binds t to its site moves when t cannot run there. A drain moves what the
 // task writes to. A constraint does so only for the volume's owner and its stack, and only if all data of the task
-// may move: a service that is added later must not stop a database.
+// may move: a service that is added later must not stop a database. Data that only readers have had follows its first
+// writer for any reason.
 func Follows(v *store.View, site *Site, t *swarmv1.Task) bool {
 	home, service := v.Nodes.Get(site.Node), v.Services.Get(t.GetServiceId())
 	stays := func(name string) bool {
 		m, _ := records.MountOf(v, t, name)
 		return !datagroup.MayMove(m, cmp.Or(records.Get(v, name), site.Record))
+	}
+	isSettled := func(name string) bool {
+		m, _ := records.MountOf(v, t, name)
+		return !m.Writes || !records.GetOrNew(v, name).Unwritten
 	}
 	isKeptByUser := home.GetSpec().GetAvailability() == swarmv1.NodeSpec_DRAIN && skeplabel.KeepsData(home.GetSpec().GetAnnotations())
 	leavesAtShutdown := site.Required && !isKeptByUser && records.LeaseOf(v, site.Record.Name) != nil
@@ -32,6 +37,8 @@ func Follows(v *store.View, site *Site, t *swarmv1.Task) bool {
 		return false
 	case tasks.Availability(home) == swarmv1.NodeSpec_DRAIN:
 		return !stays(site.Record.Name)
+	case !slices.ContainsFunc(site.Volumes, isSettled):
+		return true
 	case records.MeetsConstraints(t.GetSpec(), home), site.Apart != nil, slices.ContainsFunc(site.Volumes, stays):
 		return false
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/advice"
-	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -35,10 +34,8 @@ type Site struct {
 	WaitsForRoom bool
 	// VacantHome is the ID of the home if the task is a further replica, and the first one has yet to get there.
 	VacantHome string
-	// NewStackData is the name of data without a home that belongs at the home of the task's stack, or empty.
-	NewStackData string
-	// Suitable has the IDs of the nodes to try first if the task gives new data a home; see Linked.
-	Suitable []string
+	// NewData is the name of data without a home that should get the home of its set or its stack, or empty.
+	NewData string
 	// Restrictions are the task's volumes that have no home, and allow only their Candidates.
 	Restrictions []*localvolume.Record
 	// Record is that of the volume which has caused Wait or Required, or else the first of Restrictions.
@@ -77,7 +74,7 @@ func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Serv
 		}
 	}
 	var site Site
-	var homeless []string
+	var hasNewStackData bool
 	mounts := localvolume.MountsOf(service, t)
 	// The volumes that the task writes to come first, because only those can follow it.
 	slices.SortStableFunc(mounts, func(a, b localvolume.Mount) int { return lists.CompareBools(b.Writes, a.Writes) })
@@ -94,15 +91,16 @@ func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Serv
 		case m.IsMachinePath && r.PerNode:
 			site.restrict(r)
 		case settings.Waits(service) && (m.Bound || r.NeverHadHome() || r.Writer != ""):
-			site.bind(v, m, r, records.NameOf(service))
+			site.bind(v, t, m, r, records.NameOf(service))
 		case settings.Waits(service) && r.State == localvolume.Placed && isFirstReplicaAway(v, service, r.Node.ID):
 			site.VacantHome = r.Node.ID
 		}
 		if r != nil && m.Bound && !m.PerSlot && isClaimable(r) {
-			homeless = append(homeless, m.Name)
+			site.NewData = cmp.Or(site.NewData, m.Name)
 		}
 		if r != nil && isClaimable(r) && localvolume.HomeStack(service, m) != "" {
-			site.NewStackData = m.Name
+			site.NewData = m.Name
+			hasNewStackData = true
 		}
 		site.prefer(v, t, m, r)
 	}
@@ -118,12 +116,8 @@ func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Serv
 	holdsRoom := func(other *swarmv1.Task) bool {
 		return tasks.Occupies(other) && lacksAnonymous(v, other) && !tasks.NodeDown(v.Nodes.Get(other.GetNodeId()))
 	}
-	if site.NewStackData != "" && slices.ContainsFunc(slices.Collect(v.Tasks.BySlot(t.GetServiceId(), t.GetSlot())), holdsRoom) {
+	if hasNewStackData && slices.ContainsFunc(slices.Collect(v.Tasks.BySlot(t.GetServiceId(), t.GetSlot())), holdsRoom) {
 		site.Unknown = true
-	}
-	if site.Node == "" && len(homeless) > 0 {
-		linked := datagroup.Link(v, homeless...)
-		site.Node, site.Suitable = linked.Home, linked.Suitable
 	}
 	site.Node = records.Successor(v, cmp.Or(site.Node, formerEngine(v, t)))
 	if site.Wait.Text == "" && !site.Unknown {
@@ -160,7 +154,7 @@ func waitForMove(r *localvolume.Record) Site {
 }
 
 // bind restricts the site to where the task finds the current data of one more volume.
-func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, service string) {
+func (s *Site) bind(v *store.View, t *swarmv1.Task, m localvolume.Mount, r *localvolume.Record, service string) {
 	switch own := r.SeparateCopy(service); {
 	case own != nil:
 		s.require(v, r, own.Node)
@@ -181,6 +175,9 @@ func (s *Site) bind(v *store.View, m localvolume.Mount, r *localvolume.Record, s
 			"skep volume use %s %[2]s", r.Writer, r.Node, r.Name)
 	case r.State == localvolume.Placed:
 		s.require(v, r, r.Node)
+		if s.Apart == r && r.Unwritten && m.Writes && MayUse(v, t, s.Node) {
+			s.beginWith(r, records.Successor(v, r.Node.ID))
+		}
 	case r.State == localvolume.New && len(r.Candidates) == 0:
 	case isClaimable(r), r.State == localvolume.Shared:
 		s.restrict(r)
@@ -204,11 +201,19 @@ func (s *Site) require(v *store.View, r *localvolume.Record, home localvolume.No
 		s.Node, s.Required, s.Record, s.Volumes = id, true, r, []string{r.Name}
 	case s.Node == id:
 		s.Volumes = append(s.Volumes, r.Name)
-	case !tasks.NodeKeepsTasks(v.Nodes.Get(id)) && tasks.NodeKeepsTasks(v.Nodes.Get(s.Node)): // this data must go
-		s.Node, s.Apart, s.Record, s.Volumes = id, s.Record, r, []string{r.Name}
+	case !tasks.NodeKeepsTasks(v.Nodes.Get(id)) && tasks.NodeKeepsTasks(v.Nodes.Get(s.Node)):
+		s.beginWith(r, id)
 	default:
 		s.Apart = r
 	}
+}
+
+// beginWith makes r the volume that requires its node, because it is the one that must move to the others.
+func (s *Site) beginWith(r *localvolume.Record, nodeID string) {
+	s.Node = nodeID
+	s.Apart = s.Record
+	s.Record = r
+	s.Volumes = []string{r.Name}
 }
 
 func (s *Site) restrict(r *localvolume.Record) {

@@ -92,7 +92,7 @@ func planProtection(v *store.View, p *datagroup.Protection, nodes Scheduler, now
 	options, _ := p.Options(v, now)
 	// The standbys of one home get their nodes one after the other, so that each choice knows the earlier ones.
 	var next *localvolume.Standby
-	if len(options) < 2 || !isChoosing[p.Home().ID] {
+	if len(p.Standbys) > 0 || !isChoosing[p.Home().ID] {
 		next = nodes.ChooseStandby(v, p, options, now)
 	}
 	isComplete := next != nil && !next.Time.IsZero() && next == p.Standbys[0] && next.Failure() == ""
