@@ -9,6 +9,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
 
 // homeRequest asks for the node of a set of data: as its first home, as the target of a move, or for its standby.
@@ -112,7 +113,8 @@ func (q *homeRequest) slots(yield func(*swarmv1.Service, uint64) bool) {
 	done := map[slotKey]bool{}
 	for _, u := range q.users {
 		count := uint64(1)
-		if u.BindsAllReplicas() && !q.oneReplica {
+		isShared := !u.Mount.Writes || skeplabel.SharesData(u.Service.GetSpec().GetAnnotations())
+		if isShared && !u.Mount.PerSlot && !q.oneReplica {
 			count = min(max(1, u.Service.GetSpec().GetReplicated().GetReplicas()), localvolume.MaxSlots)
 		}
 		for slot := u.Slot; slot < u.Slot+count; slot++ {

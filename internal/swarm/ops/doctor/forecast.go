@@ -162,7 +162,7 @@ func awayCause(v *store.View, threats []forecast.Threat) *swarmv1.Node {
 // standby can move there. Failovers and reboots gather stacks, and nothing moves them back.
 func gatheredStacks(v *store.View) (notes []finding.Finding) {
 	data := stackdata.Read(v)
-	homes := datagroup.HomesByNode(data)
+	homes := homesByNode(data)
 	nodes := slices.SortedStableFunc(v.Nodes.All(), func(a, b *swarmv1.Node) int {
 		return cmp.Compare(memberOf(a).Hostname, memberOf(b).Hostname)
 	})
@@ -213,7 +213,7 @@ func emptierNode(
 		moving := group.To(n, false)
 		isAlone := !slices.ContainsFunc(moving.Records, func(other *localvolume.Record) bool { return other.Owner != "" && other.Stack != r.Stack })
 		keepsCopies := moving.KeepsCopiesOn(n.GetId()) || moving.StandbyOn(n.GetId()) != ""
-		if isAlone && keepsCopies && len(moving.Records) == len(group.Records) && group.CheckTarget(n) == nil {
+		if isAlone && keepsCopies && len(moving.Records) == len(group.Records) && moving.CheckMove(n, nil) == nil {
 			return n
 		}
 	}

@@ -115,16 +115,17 @@ type User struct {
 	ofService []*User
 }
 
-// BindsAllReplicas reports whether each replica of the service, and not only that in Slot, belongs at the volume's home.
-func (u *User) BindsAllReplicas() bool {
-	isShared := !u.Mount.Writes || u.Mount.Exclusive || skeplabel.SharesData(u.Service.GetSpec().GetAnnotations())
-	return !u.Mount.PerSlot && isShared
+// bindsAllReplicas reports whether each replica of the service, and not only that in Slot, belongs at the volume's home.
+func (u *User) bindsAllReplicas() bool {
+	m := u.Mount
+	isShared := !m.Writes || m.Exclusive || m.IsDataPath || skeplabel.SharesData(u.Service.GetSpec().GetAnnotations())
+	return !m.PerSlot && isShared
 }
 
 // Beside returns the users of the other volumes that a replica mounts together with this one. The relation is symmetric.
 func (u *User) Beside() (all []*User) {
 	for _, other := range u.ofService {
-		shareReplica := other.Slot == u.Slot || u.BindsAllReplicas() || other.BindsAllReplicas()
+		shareReplica := other.Slot == u.Slot || u.bindsAllReplicas() || other.bindsAllReplicas()
 		if other != u && shareReplica && !u.IsLeftOver && !other.IsLeftOver {
 			all = append(all, other)
 		}

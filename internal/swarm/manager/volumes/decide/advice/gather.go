@@ -76,11 +76,15 @@ func (a *advice) movesTo(data *stackdata.Data, n *swarmv1.Node) (names []string,
 			continue
 		}
 		g, err := datagroup.NewGroup(data, r.Name)
-		if err != nil || g.CheckTarget(n) != nil || !g.To(n, false).KeepsCopiesOn(n.GetId()) {
+		if err != nil {
+			return nil, nil
+		}
+		g = g.To(n, false)
+		if g.CheckMove(n, nil) != nil || !g.KeepsCopiesOn(n.GetId()) {
 			return nil, nil
 		}
 		names = append(names, r.Name)
-		moved = append(moved, g.To(n, false).Records...)
+		moved = append(moved, g.Records...)
 	}
 	return names, moved
 }

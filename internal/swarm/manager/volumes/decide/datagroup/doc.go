@@ -1,2 +1,3 @@
-// Package datagroup decides which data belongs together, and which nodes can take it. The package is PURE.
+// Package datagroup divides data into the sets that stay together, and says which nodes can take them. The scheduler chooses among
+// those nodes. The package is PURE.
 package datagroup

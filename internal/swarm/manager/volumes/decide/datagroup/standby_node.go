@@ -1,7 +1,6 @@
 package datagroup
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -117,22 +116,6 @@ func (p *Protection) Interim(next *localvolume.Standby) *localvolume.Standby {
 		return nil
 	}
 	return newest
-}
-
-// HomesByNode returns the stacks, and the services outside of stacks, that have data in use on each node, by its ID. Each is
-// given by one of its records.
-func HomesByNode(data *stackdata.Data) map[string][]*localvolume.Record {
-	homes := map[string][]*localvolume.Record{}
-	for _, name := range data.Names {
-		r := records.GetOrNew(data.View, name)
-		hasSameOwner := func(other *localvolume.Record) bool {
-			return cmp.Or(other.Stack, other.Owner) == cmp.Or(r.Stack, r.Owner)
-		}
-		if home := NextHome(r); r.State == localvolume.Placed && r.Owner != "" && !slices.ContainsFunc(homes[home], hasSameOwner) {
-			homes[home] = append(homes[home], r)
-		}
-	}
-	return homes
 }
 
 // demandsBefore returns the demands that would get their room on a node before the protected data, if its home were lost.

@@ -40,11 +40,8 @@ func isShuttingDown(n *swarmv1.Node) bool {
 	return !tasks.NodeDown(n) && extension.ShutdownOf(n) != extension.NoShutdown
 }
 
-// CheckTarget returns an error if a user cannot move the group to a node, or its followers could not run there.
-func (g *Group) CheckTarget(n *swarmv1.Node) error { return g.To(n, false).CheckMove(n, nil) }
-
-// CheckMove is CheckTarget for a result of To. reserved is MoveRequest.Reserved. The followers of the data that is on
-// its way to the node need their room, too.
+// CheckMove returns an error if a result of To cannot move to its node, or its followers could not run there. reserved is
+// MoveRequest.Reserved. The followers of the data that is on its way to the node need their room, too.
 func (g *Group) CheckMove(n *swarmv1.Node, reserved *nodeset.Allocation) error {
 	if err := g.checkSource(); err != nil {
 		return err

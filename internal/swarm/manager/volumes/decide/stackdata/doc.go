@@ -1,2 +1,3 @@
-// Package stackdata lists the data of a stack, and says of each item whether it can be read and replaced. The package is PURE.
+// Package stackdata reads the data of stacks from the store, and says of each item whether it can be read, replaced and deleted.
+// The package is PURE.
 package stackdata

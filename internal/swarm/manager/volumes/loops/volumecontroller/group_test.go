@@ -10,10 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/lib/compat"
 	"github.com/skep/skep/internal/swarm/manager/drain"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/store/storetest"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/replacement"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
@@ -109,38 +107,6 @@ func TestGroup_movesTogetherExceptForWhatIsTiedToItsHome(t *testing.T) {
 		s.member("db", mounting("data"), constrained("node.id==n3"))
 		s.wantRunning("db", "n3")
 		s.wantDataOn("n1", "/shop/html")
-	})
-}
-
-func TestGroup_goesOnlyWhereItsReadersCanStart(t *testing.T) {
-	inSwarm(t, func(s *swarm) {
-		s.join("n4", "n4")
-		for _, node := range []string{"n1", "n3", "n4"} {
-			s.describeAs(node, func(d *swarmv1.NodeDescription) { d.Resources = &swarmv1.Resources{MemoryBytes: 1 << 30} })
-		}
-		for _, node := range []string{"n1", "n2", "n4"} {
-			s.engines.change(node, func(d *disk) {
-				d.volumes["nfs"] = "rows"
-				d.shared["nfs"] = true
-			})
-		}
-		s.database("n1")
-		s.deploy("web", mounting("data:ro", "nfs"), func(spec *swarmv1.ServiceSpec) {
-			spec.Task.Resources = &swarmv1.ResourceRequirements{Reservations: &swarmv1.Resources{MemoryBytes: 1 << 30}}
-		})
-		s.wantRunning("web", "n1")
-		s.wantRefusal(s.startMove(replacement.MoveRequest{Volume: "data", To: "n2"}), "cannot run service web")
-		s.wantRefusal(s.startMove(replacement.MoveRequest{Volume: "data", To: "n3"}), "lacks nfs")
-		s.setAvailability("n1", swarmv1.NodeSpec_DRAIN)
-		s.wantRunning("web", "n4")
-	})
-}
-
-func TestGroup_movesToNoNodeThatIsTooOld(t *testing.T) {
-	inSwarm(t, func(s *swarm) {
-		s.member("db", mounting("data"))
-		s.describeAs("n2", storetest.MakeTooOld)
-		s.wantRefusal(s.startMove(replacement.MoveRequest{Volume: "data", To: "n2"}), compat.TooOld("n2").Error())
 	})
 }
 

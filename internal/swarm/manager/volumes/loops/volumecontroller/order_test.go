@@ -2,6 +2,7 @@ package volumecontroller_test
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -55,11 +56,7 @@ func TestWriters_runWhateverTheOrderOfCreation(t *testing.T) {
 			"backup": {mounting("data:ro"), constrained("node.id==n2")},
 		}, map[string]string{"app": "n3"}},
 	} {
-		var names []string
-		for name := range c.services {
-			names = append(names, name)
-		}
-		slices.Sort(names)
+		names := slices.Sorted(maps.Keys(c.services))
 		for _, order := range orders(names) {
 			for _, pause := range []time.Duration{0, 3 * time.Second} {
 				t.Run(fmt.Sprint(c.name, "/", strings.Join(order, ","), "/", pause), func(t *testing.T) {

@@ -55,7 +55,7 @@ func TestReaders_useAnyCopyOfAVolumeThatNoServiceWritesTo(t *testing.T) {
 	})
 }
 
-func TestLinkedData_getsOneHomeAndKeepsItInADrain(t *testing.T) {
+func TestSet_getsOneHomeAndKeepsItInADrain(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.join("n4", "n4")
 		s.resign()
