@@ -42,6 +42,7 @@ func (w *SwarmFacts) checkForecasts(v *store.View, answers []*forecast.Stack, lo
 		lasting := slices.DeleteFunc(slices.Clone(threats), func(t forecast.Threat) bool { return t.IsPending })
 		switch {
 		case len(threats) == 0:
+			w.noteDoubt(answer)
 		case len(lasting) == 0, !answer.AsksForFailover:
 			w.Notes = append(w.Notes, threatFinding([]string{owner}, threats))
 		case len(lasting) == 1 && lasting[0].Cause == forecast.NoStandby && w.hasFault("standby of "+owner):
@@ -56,6 +57,19 @@ func (w *SwarmFacts) checkForecasts(v *store.View, answers []*forecast.Stack, lo
 		f.Scope = ownerScope(finding.InFailover, t.owner)
 		w.addFault(f, awayCause(v, t.threats), false)
 	}
+}
+
+// noteDoubt adds a note if an owner asks for an automatic failover, and skep cannot say whether that would work.
+func (w *SwarmFacts) noteDoubt(answer *forecast.Stack) {
+	worst := answer.Summary()
+	if !answer.AsksForFailover || worst.Doubt.Cause != forecast.NoTask && worst.Doubt.Cause != forecast.NotReady {
+		return
+	}
+	w.Notes = append(w.Notes, finding.Finding{
+		Check: finding.Volume, Owners: []string{answer.Title()},
+		Cause:  printable("The failover of " + answer.Title() + " " + worst.Text() + "."),
+		Remedy: "skep checks it again when those services run.",
+	})
 }
 
 // takeSharedThreats adds one fault for each obstacle that several owners have, and returns the owners with their other threats.

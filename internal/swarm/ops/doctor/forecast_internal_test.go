@@ -88,6 +88,16 @@ func TestForecasts_nameAnObstacleOfSeveralStacksOnce(t *testing.T) {
 	}
 }
 
+func TestForecasts_thatAreNotCheckedAreAdvice(t *testing.T) {
+	doubt := forecast.Doubt{Cause: forecast.NoTask, Reason: "db has no task"}
+	answer := &forecast.Stack{Name: "shop", AsksForFailover: true, Losses: []forecast.Loss{{Outcome: forecast.NotChecked, Doubt: doubt}}}
+	var facts SwarmFacts
+	facts.checkForecasts(stateWith(t), []*forecast.Stack{answer}, nil)
+	if len(facts.Findings) != 0 || len(facts.Notes) != 1 || facts.Notes[0].Cause != "The failover of stack shop is not checked: db has no task." {
+		t.Errorf("the faults are %+v, and the notes %+v", facts.Findings, facts.Notes)
+	}
+}
+
 func TestLeftovers_areNamedWithOneCommandForEachNode(t *testing.T) {
 	home := localvolume.Node{ID: "n1", Hostname: "n1"}
 	other := localvolume.Node{ID: "n2", Hostname: "n2"}
