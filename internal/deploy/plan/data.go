@@ -151,16 +151,17 @@ func (p *planner) listData(service *draft) {
 		}
 		if entry := p.entry(m.Name); service.waits() || entry.Upload != nil {
 			entry.addService(service)
-			entry.followForecast(p.have.Homes.Indispensable)
+			entry.followForecast(p.have.Homes)
 		}
 	}
 }
 
-// followForecast withdraws the promise of a failover if the stack cannot do without the node of the data.
-func (v *Volume) followForecast(indispensable []string) {
-	isIndispensable := func(node string) bool { return slices.Contains(indispensable, node) }
+// followForecast withdraws the promise of a failover unless the verdict of the managers supports it.
+func (v *Volume) followForecast(homes volumestatus.Homes) {
+	isIndispensable := func(node string) bool { return slices.Contains(homes.Indispensable, node) }
 	v.StaysDown = isIndispensable(v.Planned) || slices.ContainsFunc(v.Nodes, isIndispensable)
-	v.FailsOver = v.FailsOver && !v.StaysDown
+	v.IsUnchecked = homes.IsUnchecked
+	v.FailsOver = v.FailsOver && !v.StaysDown && !v.IsUnchecked
 }
 
 // addService adds a service that depends on the data. The data fails over only if all such services ask for that. If its

@@ -47,6 +47,11 @@ func TestNew_saysWhyAStackWouldStayDown(t *testing.T) {
 	newMachines(t, nil).want(autoFailover+large, "WARNING the stack stays down if n3 dies", "!is back", "!fails over")
 }
 
+func TestNew_promisesNoFailoverThatItHasNotChecked(t *testing.T) {
+	const nowhere = "  proxy: {image: a, deploy: {placement: {constraints: [node.hostname==n9]}}}"
+	newMachines(t, nil).want(autoFailover+database+nowhere, "is not checked: service shop_proxy has no task", "!is back", "!fails over")
+}
+
 func TestNew_refusesAWriterThatCannotBeFenced(t *testing.T) {
 	const proxy = database + "  proxy: {image: a, network_mode: host, "
 	const refusal = "its writer shop_proxy cannot be fenced"

@@ -76,6 +76,8 @@ type Volume struct {
 	FailsOver bool     `json:",omitempty"`
 	// StaysDown is set in place of FailsOver if the managers say that the stack would not return without the node.
 	StaysDown bool `json:",omitempty"`
+	// IsUnchecked is set in its place if they cannot say.
+	IsUnchecked bool `json:",omitempty"`
 	// ChosenID is the ID of the node that the deploy makes the home before it changes services, or empty.
 	ChosenID string        `json:"-"`
 	Upload   *stack.Upload `json:"-"`

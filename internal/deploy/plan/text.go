@@ -149,6 +149,9 @@ func (v Volume) String() string {
 	if v.StaysDown {
 		return fmt.Sprintf("%s; without %s, the stack stays down", text, node)
 	}
+	if v.IsUnchecked {
+		return text + "; its failover is not checked"
+	}
 	return fmt.Sprintf("%s; without %s, %s %s", text, node, words.List(names), verb)
 }
 

@@ -21,6 +21,7 @@ func (p *planner) reportForecast() {
 	after, err := p.Forecast(p.Planned, homes)
 	if err != nil {
 		if slices.ContainsFunc(p.Planned, failsOver) {
+			p.result.IsUnchecked = true
 			p.warn("the plan cannot say whether the stack would fail over (%v); see skep doctor after the deploy", err)
 		}
 		return
@@ -45,8 +46,12 @@ func lacksNode(t forecast.Threat) bool {
 
 func (p *planner) reportOwnForecast(answer *forecast.Stack) {
 	for _, loss := range answer.Losses {
-		if loss.MaxLoss > 0 || loss.Outcome == forecast.NotChecked && answer.AsksForFailover {
+		switch {
+		case loss.Outcome == forecast.NotChecked && answer.AsksForFailover:
 			p.note("failover auto: the stack %s", loss.Text())
+			p.result.IsUnchecked = p.result.IsUnchecked || loss.IsHome
+		case loss.MaxLoss > 0:
+			p.note("failover auto: the stack %s (an estimate; skep status has the measured figures)", loss.Text())
 		}
 	}
 	if length := datagroup.LeaseLength(p.Planned...); length > 0 {

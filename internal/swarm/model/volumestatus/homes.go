@@ -42,6 +42,8 @@ type Homes struct {
 	Refusals, Warnings, Notes []string
 	// Indispensable has the hostnames of the machines without which the stack would stay down, although it asks for a failover.
 	Indispensable []string `json:",omitempty"`
+	// IsUnchecked is set if the stack asks for a failover, and the managers cannot say whether that would work.
+	IsUnchecked bool `json:",omitempty"`
 }
 
 // Home is the node that has some data, or that will get it if IsNew is set.
