@@ -95,6 +95,7 @@ func (h *handler) do(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	warnings, err := p.apply(ctx, r.PostForm)
+	warnings = slices.DeleteFunc(warnings, func(w string) bool { return slices.Contains(d.Risks, w) }) // the user has accepted them
 	switch {
 	case err != nil:
 		d.Problem = sentenceOf(err)

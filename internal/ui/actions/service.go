@@ -16,7 +16,9 @@ import (
 
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/skepclient"
+	"github.com/skep/skep/internal/swarm/model/datawarning"
 	"github.com/skep/skep/internal/swarm/model/fit"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -49,24 +51,44 @@ func scaleService(ctx context.Context, t *target) (*plan, error) {
 		p.Refused = s.Spec.Name + " is a global service: it has one task on each node that accepts it. Change its constraints to have fewer."
 		return p, nil
 	}
-	p.Effects = []string{
-		s.Spec.Name + " has " + words.Count(*replicas, "replica") + " now.", t.roomText(ctx, s.ID),
-		"If you choose fewer, the surplus tasks stop.",
+	p.Effects = []string{s.Spec.Name + " has " + words.Count(*replicas, "replica") + " now."}
+	if isStopped(t.view, s) {
+		p.Warn = []string{stoppedText(s)}
+	} else {
+		p.Effects = append(p.Effects, t.roomText(ctx, s.ID), "If you choose fewer, the surplus tasks stop.")
 	}
 	value := strconv.FormatUint(*replicas, 10)
 	if wanted := t.query.Get("replicas"); wanted != "" {
 		value = wanted
 	}
 	p.Fields = []field{{Name: "replicas", Label: "Replicas", Type: "number", Min: "0", Value: value}}
+	old := storedService(s.ID, s.Spec)
+	scale := func(form url.Values) (err error) {
+		*replicas, err = strconv.ParseUint(strings.TrimSpace(form.Get("replicas")), 10, 32)
+		return err
+	}
+	p.risks = func(form url.Values) []string {
+		if !t.view.TracksVolumes || scale(form) != nil {
+			return nil
+		}
+		return datawarning.OfScaling(old, storedService(s.ID, s.Spec))
+	}
 	p.apply = func(ctx context.Context, form url.Values) ([]string, error) {
-		n, err := strconv.ParseUint(strings.TrimSpace(form.Get("replicas")), 10, 32)
-		if err != nil {
+		if scale(form) != nil {
 			return nil, errdefs.ErrInvalidArgument.WithMessage("the number of replicas must be 0 or more")
 		}
-		*replicas = n
 		return t.update(ctx, s, client.ServiceUpdateOptions{Spec: s.Spec})
 	}
 	return p, nil
+}
+
+// isStopped reports whether skep stop has stopped a service.
+func isStopped(view *model.View, s *swarm.Service) bool {
+	return view.Skep && skeplabel.HasStop(s.Spec.Labels)
+}
+
+func stoppedText(s *swarm.Service) string {
+	return s.Spec.Name + " is stopped, so no task starts until you run skep start " + s.Spec.Name + "."
 }
 
 // replicasOf returns where a spec has the number of its tasks, or nil for global services.
@@ -140,6 +162,10 @@ func restartService(ctx context.Context, t *target) (*plan, error) {
 		return nil, err
 	}
 	p := &plan{Title: "Restart " + s.Spec.Name, Button: "Restart", State: fingerprint(s.Spec), home: "/services/" + s.ID}
+	if isStopped(t.view, s) {
+		p.Refused = stoppedText(s)
+		return p, nil
+	}
 	p.Effects = append(pace(t.view, s, s.Spec.UpdateConfig, "restart"), "New tasks that are not bound to a node may start on another one.")
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) {
 		s.Spec.TaskTemplate.ForceUpdate++
@@ -165,7 +191,7 @@ func removeService(ctx context.Context, t *target) (*plan, error) {
 	if volumes := volumesOf(&s.Spec); len(volumes) > 0 {
 		p.Effects = append(p.Effects, "Its "+choose(len(volumes), "volume stays: ", "volumes stay: ")+list(volumes)+".")
 	}
-	p.Warn = []string{"This cannot be undone."}
+	p.Warn = append(standbyLoss(t.view, []string{s.Spec.Name}), "This cannot be undone.")
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) {
 		_, err := t.api.ServiceRemove(ctx, s.ID, client.ServiceRemoveOptions{})
 		return nil, err
@@ -199,6 +225,9 @@ func pace(view *model.View, s *swarm.Service, config *swarm.UpdateConfig, what s
 	tasks := tasksOf(view, s)
 	if config == nil {
 		config = &swarm.UpdateConfig{Parallelism: 1}
+	}
+	if isStopped(view, s) {
+		return []string{stoppedText(s)}
 	}
 	if tasks == 0 {
 		return []string{"No task runs now, so nothing is interrupted."}

@@ -2,7 +2,9 @@ package actions
 
 import (
 	"encoding/json"
+	"html"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -113,4 +115,27 @@ func TestRemoveService_saysWhatIsLost(t *testing.T) {
 	})
 	wantText(t, p.get("/actions/service/web1/remove"), "Its 3 tasks stop.", "Nothing answers at ports 80/tcp and 53/udp any more.", "Its volume stays: uploads.")
 	wantRequests(t, p, map[string]string{"service/web1/remove": "DELETE /services/web1?"})
+}
+
+func TestScale_warnsOfASecondWriterBeforeItScales(t *testing.T) {
+	const path = "/actions/service/web1/scale"
+	p := withService(t, func(s *swarm.Service) {
+		s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}}}
+	})
+	p.feed.view.TracksVolumes = true
+	w := p.submit(path, "replicas", "4")
+	wantNothingDone(t, p, w, http.StatusOK, "damages a database")
+
+	shown := regexp.MustCompile(`class="risk">([^<]*)`).FindStringSubmatch(w.Body.String())[1]
+	p.docker.warns = []string{html.UnescapeString(shown)}
+	storedSpec(t, p, "scale", "replicas", "4", "accepted", fingerprint(p.docker.warns)) // it does not show the warning again
+}
+
+func TestActions_sayThatAStoppedServiceStartsNoTask(t *testing.T) {
+	p := withService(t, func(s *swarm.Service) { s.Spec.Labels = map[string]string{"skep.stop": "true"} })
+	p.feed.view.Skep = true
+	const text = "no task starts until you run skep start web."
+	wantDialogs(t, p, map[string][]string{"service/web1/scale": {text}, "service/web1/image": {text}})
+	wantRefusals(t, p, map[string]string{"service/web1/restart": text})
 }

@@ -41,7 +41,7 @@ func removeStack(ctx context.Context, t *target) (*plan, error) {
 	if objects = append(objects, others...); len(objects) == 0 {
 		return nil, errdefs.ErrNotFound.WithMessage("there is no such stack any more")
 	}
-	p := &plan{Title: "Remove stack " + t.id, Button: "Remove", Warn: []string{"This cannot be undone."}, removes: true}
+	p := &plan{Title: "Remove stack " + t.id, Button: "Remove", removes: true}
 	var ids []string
 	names := map[string][]string{}
 	for _, o := range objects {
@@ -61,6 +61,11 @@ func removeStack(ctx context.Context, t *target) (*plan, error) {
 		stay = "Volumes stay, with their data: " + list(slices.Compact(volumes)) + "."
 	}
 	p.Effects = append(p.Effects, "The containers and their logs are removed.", stay)
+	p.Warn = standbyLoss(t.view, names["service"])
+	if _, isSaved := t.view.Snapshots.Stacks[t.id]; isSaved {
+		p.Warn = append(p.Warn, "It gets no more snapshots. Those that it has stay in the repository, which the page Snapshots leads to.")
+	}
+	p.Warn = append(p.Warn, "This cannot be undone.")
 	p.apply = func(ctx context.Context, _ url.Values) ([]string, error) { return t.removeAll(ctx, objects) }
 	return p, nil
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/skep/skep/internal/swarm/model/snapshot"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -32,4 +34,16 @@ func TestRemoveStack_removesAllButVolumes(t *testing.T) {
 	if !slices.Equal(p.docker.calls, want) || w.Header().Get("Location") != "/stacks" {
 		t.Errorf("requests are %q, and the answer leads to %q", p.docker.calls, w.Header().Get("Location"))
 	}
+}
+
+func TestRemoveStack_saysWhichProtectionEnds(t *testing.T) {
+	view := &model.View{}
+	view.Snapshots.Stacks = map[string]snapshot.Status{"shop": {}}
+	for name, services := range map[string][]string{"shop_data": {"shop_db"}, "shared": {"shop_db", "blog_db"}} {
+		status := &volumestatus.Volume{Services: services, Standby: &volumestatus.Standby{}}
+		view.Volumes = append(view.Volumes, &model.Volume{Name: name, Status: status})
+	}
+	db := swarm.Service{ID: "s1", Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "shop_db"}}}
+	p := newPage(t, view, map[string]any{"/services": []swarm.Service{db}, "/secrets": nil, "/configs": nil, "/networks": nil}, false)
+	wantDialogs(t, p, map[string][]string{"stack/shop/remove": {"The standby of shop_data is deleted", "It gets no more snapshots."}})
 }

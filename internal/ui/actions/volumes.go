@@ -1,6 +1,8 @@
 package actions
 
 import (
+	"slices"
+
 	"github.com/moby/moby/api/types/swarm"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -29,4 +31,20 @@ func currentVolumes(view *model.View, nodeID string) []string {
 		}
 	}
 	return names
+}
+
+// standbyLoss returns a warning if volumes lose their standby with the removal of some services.
+func standbyLoss(view *model.View, removed []string) []string {
+	stays := func(service string) bool { return !slices.Contains(removed, service) }
+	var names []string
+	for _, v := range view.Volumes {
+		s := v.Status
+		if s != nil && s.Standby != nil && len(s.Services) > 0 && !slices.ContainsFunc(s.Services, stays) {
+			names = append(names, v.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{"The standby of " + list(names) + " is deleted, so that data is then on one machine only."}
 }

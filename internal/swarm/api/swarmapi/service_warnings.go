@@ -8,6 +8,7 @@ import (
 	"github.com/skep/skep/internal/swarm/access/users"
 	"github.com/skep/skep/internal/swarm/manager/control/validate"
 	"github.com/skep/skep/internal/swarm/model/constraint"
+	"github.com/skep/skep/internal/swarm/model/datawarning"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 )
@@ -94,20 +95,7 @@ func dataWarnings(old, s *swarmv1.Service) []string {
 				"what replicas have written on other nodes stays there", m.Name))
 		}
 	}
-	if warning := localvolume.SecondWriterWarning(old, s); warning != "" {
-		all = append(all, warning)
-	}
-	if volume := localvolume.NewlyShared(old, s); volume != "" && !shares {
-		all = append(all, fmt.Sprintf("several replicas now use the local volume %s: the first stays with its data, "+
-			"those on its node write to the same files, which damages a database, "+
-			"and those on other nodes get separate volumes without it; "+
-			"for a volume for each replica, put {{.Task.Slot}} into the name", volume))
-	}
-	if volume := localvolume.NewlyShared(s, old); volume != "" && !shared {
-		all = append(all, fmt.Sprintf("several replicas have used the local volume %s, so nodes may have different data: "+
-			"the first replica keeps its copy, and skep volume ls shows the others", volume))
-	}
-	return all
+	return append(all, datawarning.OfScaling(old, s)...)
 }
 
 // writableBind returns the source of a service's first writable bind mount that may hold data, or "".
