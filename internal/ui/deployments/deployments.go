@@ -2,7 +2,7 @@
 // the plans out in the background.
 //
 // A [Runner] keeps nothing of a plan that was only shown: the browser sends the text again, with the plan's digest.
-// It keeps the specs and secrets of a deployment until that ends.
+// It keeps the specs and secrets of a deployment until that ends, and its Compose file for as long as it is listed.
 package deployments
 
 import (
@@ -50,6 +50,7 @@ type Prepared struct {
 	Digest string   // see [plan.Plan.Digest]
 	Unset  []string // variables without a value
 
+	form   Request // see Status.Form
 	apply  func(context.Context) error
 	output *output
 }
@@ -63,6 +64,8 @@ type Status struct {
 	Dropped        int       // number of lines before those
 	Problem        string    // why it has failed; "" if it runs or has succeeded
 	Stopped        bool      // by the user
+	// Form is the request without its variables and its folder, which may have secrets. It is zero for a rollback.
+	Form Request
 }
 
 // Running reports whether the deployment has not ended.
@@ -121,6 +124,9 @@ func (r *Runner) Prepare(ctx context.Context, request Request) (*Prepared, error
 		return nil, err
 	}
 	p.Unset = unset
+	p.form = request
+	p.form.Variables = ""
+	p.form.Folder = composefile.Folder{}
 	return p, nil
 }
 
@@ -159,6 +165,7 @@ func (r *Runner) Start(p *Prepared) (id string, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &deployment{Status{ID: strings.ToLower(rand.Text()[:12]), Stack: p.Plan.Stack, Started: time.Now()}, cancel}
 	d.Restores, p.output.deployment = p.Plan.Restores, d
+	d.Form = p.form
 	r.all = slices.Insert(r.all, 0, d)
 	for i := len(r.all) - 1; len(r.all) > maxKept; i-- {
 		if !r.all[i].Running() {

@@ -11,11 +11,8 @@ import (
 type StackData struct {
 	// Homes has the hostnames of the nodes with its data, sorted.
 	Homes []string
-	// Standby is the one with the oldest data, or nil. Uncopied has the names of the data without a complete copy.
-	Standby  *volumestatus.Standby
-	Uncopied []string
-	// LacksLabel is set if no service asks for a standby of some of that data.
-	LacksLabel bool
+	// Standby is the one with the oldest data, or nil.
+	Standby *volumestatus.Standby
 	// Lost has one volume for each different problem that keeps tasks from their data.
 	Lost []*volumestatus.Volume
 	// CanFailOver is set if the managers offer a failover. That of a directory needs an admin.
@@ -30,10 +27,7 @@ func (v *View) DataOf(stack string) (d StackData) {
 			continue
 		}
 		d.Homes = append(d.Homes, s.Current.Node.String())
-		if !s.Standby.HasCopy() {
-			d.Uncopied = append(d.Uncopied, s.Name)
-			d.LacksLabel = d.LacksLabel || s.Standby == nil
-		} else if d.Standby == nil || s.Standby.Time.Before(d.Standby.Time) {
+		if s.Standby.HasCopy() && (d.Standby == nil || s.Standby.Time.Before(d.Standby.Time)) {
 			d.Standby = s.Standby
 		}
 		if s.IsLost() && !slices.ContainsFunc(d.Lost, func(o *volumestatus.Volume) bool { return o.Problem() == s.Problem() }) {

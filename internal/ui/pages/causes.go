@@ -58,10 +58,10 @@ func (l *problemList) add(s *model.Service) *problem {
 		return nil
 	}
 	cause := l.rowOf[l.awaitedNode(s, &p)]
-	for _, name := range l.services.after(s) {
+	for _, name := range l.services.dependencies(s) {
 		if other := l.services.find(name); other != nil {
 			row := l.add(other)
-			if row != nil && s.Cause.GetKind() == swarmv1.Cause_WAITS_FOR_SERVICE {
+			if row != nil && s.Cause.GetKind() == swarmv1.Cause_WAITS_FOR_SERVICE && l.services.awaits(s, other) {
 				cause = row
 			}
 		}
@@ -116,14 +116,24 @@ func indexServices(v *model.View) serviceIndex {
 
 func (index serviceIndex) find(name string) *model.Service { return index[strings.ToLower(name)] }
 
-// after returns the names of the services that s starts after. Some of them may not exist.
-func (index serviceIndex) after(s *model.Service) (names []string) {
-	for _, name := range skeplabel.AfterOf(&swarmv1.Annotations{Labels: s.Labels}) {
-		// As for the managers, a service of the stack comes before one of the swarm.
-		if found := cmp.Or(index.find(s.Stack+"_"+name), index.find(name)); found != nil {
-			name = found.Name
+// dependencies returns the names of the services that s depends on. Some of them may not exist.
+func (index serviceIndex) dependencies(s *model.Service) (names []string) {
+	exists := func(name string) bool { return index.find(name) != nil }
+	for _, d := range skeplabel.DependenciesOf(&swarmv1.Annotations{Labels: s.Labels}) {
+		name, isFound := d.Find(s.Stack, exists)
+		if isFound {
+			name = index.find(name).Name
 		}
 		names = append(names, name)
 	}
 	return names
+}
+
+// awaits reports whether the tasks of s wait for a service.
+func (index serviceIndex) awaits(s, other *model.Service) bool {
+	exists := func(name string) bool { return index.find(name) != nil }
+	return slices.ContainsFunc(skeplabel.DependenciesOf(&swarmv1.Annotations{Labels: s.Labels}), func(d skeplabel.Dependency) bool {
+		name, _ := d.Find(s.Stack, exists)
+		return d.Awaited && index.find(name) == other
+	})
 }

@@ -41,6 +41,11 @@ func (h *handler) inspect(ctx context.Context, p *page, address *url.URL) {
 	case stackPage:
 		data.History = h.historyOf(ctx, p.View, data.Name)
 		p.Data = data
+	case deploymentPage:
+		if data.MayMend {
+			data.History = h.historyOf(ctx, p.View, data.Stack)
+			p.Data = data
+		}
 	case *model.Task:
 		if data.Service == nil {
 			return

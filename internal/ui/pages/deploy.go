@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"html/template"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/skep/skep/internal/deploy/composefile"
@@ -26,6 +27,7 @@ type deployForm struct {
 	deployments.Request
 	Stacks   []string // that the user may deploy; none for all
 	Uploaded string   // the folder as JSON, which the browser sends again with each request
+	IsReused bool     // it has the Compose file of an earlier deployment
 	proposal
 }
 
@@ -82,8 +84,17 @@ func (h *handler) newDeployForm(stack string) *deployForm {
 	return form
 }
 
+// showDeploy writes the form. With the parameter last, it has the Compose file of the stack's last deployment.
 func (h *handler) showDeploy(w http.ResponseWriter, r *http.Request) {
-	h.writeDeploy(w, http.StatusOK, "deploy", h.newDeployForm(r.URL.Query().Get("stack")))
+	form := h.newDeployForm(r.URL.Query().Get("stack"))
+	all := h.options.Deployments.List()
+	last := slices.IndexFunc(all, func(d deployments.Status) bool { return d.Stack == form.Name && d.Restores == 0 })
+	if last >= 0 && r.URL.Query().Has("last") {
+		form.Request = all[last].Form
+		form.Name = all[last].Stack
+		form.IsReused = true
+	}
+	h.writeDeploy(w, http.StatusOK, "deploy", form)
 }
 
 // deploy shows the plan for a form. If the form has the digest of that same plan, it starts the deployment instead.

@@ -31,6 +31,14 @@ func (h *stackHistory) RecentLoss() *history.Event {
 	return nil
 }
 
+// WayBack returns the number of the deploy that undoes the last one if that has left the stack changed in part, or else 0.
+func (h *stackHistory) WayBack() int {
+	if len(h.Deploys) == 0 || h.Deploys[0].Outcome == history.OK || h.Deploys[0].Outcome == history.RolledBack {
+		return 0
+	}
+	return h.Previous()
+}
+
 // rollbackPage has the plan for the return of a stack to a deploy.
 type rollbackPage struct {
 	proposal

@@ -190,17 +190,18 @@ func problemOf(s *model.Service) (problem, bool) {
 		summary = append(summary, "A task has failed")
 	}
 	if u := s.Update; u != nil && u.Paused() {
-		p.Paused, p.State = true, state{model.Failed, "update paused"}
+		p.Paused = true
+		p.State = state{model.Failed, pauseWord(u)}
 		if s.Labels[skeplabel.Compose] == "true" {
 			p.Release = s.Stack
 		}
 		if u.All > 0 {
 			summary = append(summary, fmt.Sprintf("%d of %d tasks updated", u.Done, u.All))
 		} else {
-			summary = append(summary, "Update paused")
+			summary = append(summary, "It does not go on by itself")
 		}
 		if p.Reason.Message == "" {
-			p.Reason = reason{Message: u.Message}
+			p.Reason = reason{Message: pauseCause(u)}
 		}
 	}
 	if n > 0 {
@@ -219,6 +220,17 @@ func problemOf(s *model.Service) (problem, bool) {
 	p.Summary = strings.Join(summary, ". ")
 	return p, len(summary) > 0
 }
+
+// pauseWord returns the state of a paused update.
+func pauseWord(u *model.Update) string {
+	if u.State == "paused" {
+		return "update paused"
+	}
+	return updateState(u.State)
+}
+
+// pauseCause returns the message of a paused update, for the place after its pauseWord. Managers begin it with that word.
+func pauseCause(u *model.Update) string { return strings.TrimPrefix(u.Message, pauseWord(u)+" ") }
 
 // firstWithoutData returns the first task of a service that waits for the data of a volume, or nil.
 func firstWithoutData(s *model.Service) *model.Task {

@@ -78,6 +78,7 @@ func (h *handler) routes() http.Handler {
 	mux.HandleFunc("POST /stacks/{stack}/rollback/{number}", h.forDeployers(h.rollback))
 	mux.HandleFunc("POST /deployments/{id}/stop", h.forDeployers(h.stopDeployment))
 	mux.HandleFunc("GET /snapshots/{stack}", h.listSnapshots)
+	mux.HandleFunc("GET /repository", h.listSnapshots)
 	mux.HandleFunc("GET /", h.show)
 	return mux
 }

@@ -1,6 +1,7 @@
 package pages
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -62,14 +63,17 @@ func (h *handler) mayListSnapshots(v *model.View) bool {
 
 // snapshotList is the page with the snapshots of a stack in the repository.
 type snapshotList struct {
-	Stack   string
+	Stack   string             // "" for all stacks, also removed ones
 	Rows    []snapshot.Summary // newest first
 	Swarm   string             // the ID of this swarm
 	Read    time.Time
 	Problem string // why the repository cannot be read
 }
 
-// listSnapshots writes the page of a stack's snapshots. The manager runs restic for it, so it is no live page.
+// Title returns the heading of the page.
+func (l snapshotList) Title() string { return "Snapshots of " + cmp.Or(l.Stack, "all stacks") }
+
+// listSnapshots writes a snapshotList. The manager runs restic for it, so it is no live page.
 func (h *handler) listSnapshots(w http.ResponseWriter, r *http.Request) {
 	view := h.feed.View()
 	list := snapshotList{Stack: r.PathValue("stack")}
@@ -85,13 +89,16 @@ func (h *handler) listSnapshots(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	layout{Title: "Snapshots of " + list.Stack, Section: "snapshots", View: view, Content: content}.write(w, code, h.templates)
+	layout{Title: list.Title(), Section: "snapshots", View: view, Content: content}.write(w, code, h.templates)
 }
 
 func (h *handler) readSnapshots(ctx context.Context, stack string) snapshotList {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	request := snapshot.ListRequest{Stacks: []string{stack}}
+	var request snapshot.ListRequest
+	if stack != "" {
+		request.Stacks = []string{stack}
+	}
 	answer, err := h.options.Snapshots.PostSnapshots(ctx, snapshot.ListPath, request, func(snapshot.Event) {})
 	switch {
 	case err != nil && ctx.Err() != nil:

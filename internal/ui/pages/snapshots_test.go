@@ -15,7 +15,7 @@ import (
 	"github.com/skep/skep/internal/ui/model"
 )
 
-// fakeRepository answers the requests for the list of the stack shop, and counts them.
+// fakeRepository answers the requests for the list of the stack shop, or of all stacks, and counts them.
 type fakeRepository struct {
 	requests int
 	answer   func(context.Context) (snapshot.Event, error)
@@ -24,7 +24,7 @@ type fakeRepository struct {
 func (r *fakeRepository) PostSnapshots(ctx context.Context, path string, body any, _ func(snapshot.Event)) (snapshot.Event, error) {
 	r.requests++
 	request, _ := body.(snapshot.ListRequest)
-	if path != snapshot.ListPath || !slices.Equal(request.Stacks, []string{"shop"}) {
+	if path != snapshot.ListPath || request.Stacks != nil && !slices.Equal(request.Stacks, []string{"shop"}) {
 		return snapshot.Event{}, errors.New("unexpected request")
 	}
 	return r.answer(ctx)
@@ -106,4 +106,13 @@ func TestSnapshots_listGivesUpOnASilentRepository(t *testing.T) {
 		wantInPage(t, w, http.StatusOK, "not answered within 30s")
 		wantNotInPage(t, w, "There are none")
 	})
+}
+
+func TestSnapshots_leadToThoseOfRemovedStacks(t *testing.T) {
+	repository := &fakeRepository{answer: func(context.Context) (snapshot.Event, error) {
+		return snapshot.Event{Snapshots: []snapshot.Summary{{ID: "4f2a", Stack: "gone"}}}, nil
+	}}
+	h := New(newFakeFeed(withSnapshots()), Options{Snapshots: repository})
+	wantInPage(t, get(t, h, "/snapshots"), http.StatusOK, `href="/repository"`)
+	wantInPage(t, get(t, h, "/repository"), http.StatusOK, "Snapshots of all stacks", "4f2a", ">gone<")
 }

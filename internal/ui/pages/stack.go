@@ -98,6 +98,9 @@ func (d *deployment) Title() string {
 type deploymentPage struct {
 	*deployment
 	Services []*model.Service
+	// MayMend is set if it has not succeeded, is the stack's last one, and the user may deploy.
+	MayMend bool
+	History *stackHistory // nil unless MayMend is set, and the swarm keeps one
 }
 
 // fillStacks sets the content of the pages of stacks and deployments. It reports whether p is one of them.
@@ -114,7 +117,10 @@ func (h *handler) fillStacks(p *page, id string, q query) bool {
 		if i := slices.IndexFunc(deployed, func(d *deployment) bool { return d.ID == id }); i >= 0 {
 			d := deployed[i]
 			p.Title, p.template = d.Title(), "deployment"
-			p.Data = deploymentPage{d, cmp.Or(stacks[d.Stack], &stack{}).Services}
+			isLast := i == slices.IndexFunc(deployed, func(other *deployment) bool { return other.Stack == d.Stack })
+			p.Data = deploymentPage{
+				deployment: d, Services: cmp.Or(stacks[d.Stack], &stack{}).Services, MayMend: mayDeploy && isLast && d.Problem != "",
+			}
 		} else {
 			p.missing("skep ui keeps only its last deployments, and only while it runs.")
 		}

@@ -44,7 +44,7 @@ type pictureRow struct {
 	ID          string // "" if there is no such service, or the user does not see it
 	State       state
 	Outside     bool     // of the stack
-	After       []string // names of the services that it waits for
+	After       []string // names of the services that it depends on
 	Networks    []string
 	Y           int // of its middle
 	Reach       int // x of its last network; 0 if it has none
@@ -120,7 +120,7 @@ func rowsOf(v *model.View, s *stack) (rows []*pictureRow) {
 			row.ID, row.State, row.Outside = service.ID, serviceState(service).State, service.Stack != s.Name
 		}
 		if !row.Outside {
-			row.Networks, row.After = service.Networks, services.after(service)
+			row.Networks, row.After = service.Networks, services.dependencies(service)
 			for _, other := range row.After {
 				visit(other)
 			}

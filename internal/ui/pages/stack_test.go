@@ -18,6 +18,8 @@ import (
 
 	"github.com/skep/skep/internal/skepclient"
 	"github.com/skep/skep/internal/swarm/access"
+	"github.com/skep/skep/internal/swarm/model/history"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/ui/deployments"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -61,7 +63,7 @@ func TestStack_showsItsParts(t *testing.T) {
 		"1 service is not ready", "80->80/tcp")
 	w := get(t, h, "/stacks/shop")
 	wantInPage(t, w, http.StatusOK, "/logs/stack/shop", "shop_data", "<gone> (not found) is not in this stack",
-		"waits for shop_s0, proxy, <gone>, and is on shop_default, shop_net2.")
+		"depends on shop_s0, proxy, <gone>, and is on shop_default, shop_net2.")
 	if page := w.Body.String(); strings.Contains(page, "shop_other") || strings.Contains(page, "<gone>") {
 		t.Errorf("the page has another's volume, or a name as HTML:\n%s", page)
 	}
@@ -220,7 +222,10 @@ func TestDeploy_appliesOnlyThePlanThatWasShown(t *testing.T) {
 		<-changed
 	}
 	wantInPage(t, get(t, h, w.Header().Get("Location")), http.StatusOK, "failed",
-		"create secret shop_s", "the disk is full")
+		"create secret shop_s", "the disk is full", `href="/deploy?stack=shop&last"`)
+	w = get(t, h, "/deploy?stack=shop&last")
+	wantInPage(t, w, http.StatusOK, "web: {image: web, environment", "are not kept")
+	wantNotInPage(t, w, "S=1")
 }
 
 func TestDeploy_keepsTheTextOfARefusedFile(t *testing.T) {
@@ -260,6 +265,34 @@ func TestDeploy_isOnlyForDeployers(t *testing.T) {
 			if got != c.want {
 				t.Errorf("%s gets the %s: %t", name, what, got)
 			}
+		}
+	}
+}
+
+func TestStack_showsDependenciesThatNoTaskWaitsFor(t *testing.T) {
+	v := stackView(2)
+	v.Services[1].Labels = map[string]string{skeplabel.DependsOnLabel: "s0"}
+	w := get(t, New(newFakeFeed(v), Options{}), "/stacks/shop")
+	wantInPage(t, w, http.StatusOK, "depends on shop_s0", "An arrow leads")
+}
+
+func TestStack_saysOnceThatAnUpdateIsPaused(t *testing.T) {
+	for state, word := range map[string]string{"paused": "update paused", "rollback_paused": "rollback paused"} {
+		v := stackView(1)
+		v.Services[0].Update = &model.Update{State: state, Message: word + " due to failure"}
+		for _, path := range []string{"/", "/stacks/shop", "/services/id0"} {
+			w := get(t, New(newFakeFeed(v), Options{}), path)
+			wantInPage(t, w, http.StatusOK, ">"+word+"<", ">due to failure<")
+		}
+	}
+}
+
+func TestWayBack_isOnlyForADeployThatHasLeftChanges(t *testing.T) {
+	for outcome, want := range map[history.Outcome]int{history.Failed: 2, history.Unfinished: 2, history.RolledBack: 0, history.OK: 0} {
+		h := stackHistory{}
+		h.Deploys = []history.Deploy{{Number: 3, Outcome: outcome}, {Number: 2, Outcome: history.OK}, {Number: 1, Outcome: history.OK}}
+		if got := h.WayBack(); got != want {
+			t.Errorf("%s: got %d, want %d", outcome, got, want)
 		}
 	}
 }

@@ -101,9 +101,7 @@ func (s *status) risks() (all []risk) {
 		return nil
 	}
 	for i, stack := range s.Value.Stacks {
-		r := risk{Stack: &s.Value.Stacks[i], LacksProtection: needsAttention(stack.Protection)}
-		// A snapshot that only lacks a test is no risk.
-		r.LacksSnapshot = stack.Saved.Level == swarmstatus.Bad || needsAttention(stack.Saved) && stack.Snapshot.Time.IsZero()
+		r := risk{Stack: &s.Value.Stacks[i], LacksProtection: needsAttention(stack.Protection), LacksSnapshot: needsAttention(stack.Saved)}
 		first := slices.IndexFunc(stack.Losses, func(l swarmstatus.Loss) bool { return needsAttention(l.Answer) })
 		if first >= 0 {
 			r.Loss = &stack.Losses[first]

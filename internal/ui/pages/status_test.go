@@ -157,7 +157,7 @@ func TestPages_workWithoutTheRouteOfTheStatus(t *testing.T) {
 		wantInPage(t, w, http.StatusOK, "</main>")
 		wantNotInPage(t, w, "status-notice", "unknown", "If its home dies")
 	}
-	wantInPage(t, get(t, h, "/"), http.StatusOK, "No problems found", ">Standby<")
+	wantInPage(t, get(t, h, "/"), http.StatusOK, "No problems found")
 }
 
 func TestLive_takesTheStatusAwayWhenItCannotBeRead(t *testing.T) {

@@ -102,7 +102,7 @@ func TestStacks_showTheirHomeAndStandby(t *testing.T) {
 	v, home := stackView(1), &volumestatus.Copy{Node: volumestatus.Node{Hostname: "n2"}}
 	data := &volumestatus.Volume{Name: "shop_db", Stack: "shop", Current: home, Services: []string{"shop_s0"}}
 	v.TracksVolumes, v.Volumes = true, []*model.Volume{{Status: data}}
-	wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks/shop"), http.StatusOK, ">none<", "x-skep: {standby: 1m}")
+	wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks/shop"), http.StatusOK, ">none<", ">n2<")
 
 	home.Node.Down = true
 	data.Standby = &volumestatus.Standby{Node: &volumestatus.Node{Hostname: "n3"}, Time: time.Now()}
@@ -119,9 +119,9 @@ func TestStacks_showTheirHomeAndStandby(t *testing.T) {
 		{volumestatus.GiveUp, access.Admin, "shop_db", false},
 	} {
 		data.Ways, data.Standby.Volumes, v.User = volumestatus.Ways{{Kind: c.kind}}, []string{c.copied}, &access.User{Role: c.role}
+		wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks/shop"), http.StatusOK, ">Standby<", "old, on n3")
 		for _, path := range []string{"/", "/stacks", "/stacks/shop"} {
 			w := get(t, New(newFakeFeed(v), Options{}), path)
-			wantInPage(t, w, http.StatusOK, ">n2<", ">Standby<", "old, on n3")
 			if strings.Contains(w.Body.String(), "/shop/failover") != c.want {
 				t.Errorf("%s, %+v:\n%s", path, c, w.Body)
 			}
@@ -129,7 +129,7 @@ func TestStacks_showTheirHomeAndStandby(t *testing.T) {
 	}
 }
 
-func TestStacks_showFailoverAuto(t *testing.T) {
+func TestVolumes_showFailoverAuto(t *testing.T) {
 	v := stackView(1)
 	v.TracksVolumes = true
 	for _, isAuto := range []bool{true, false} {
@@ -137,22 +137,21 @@ func TestStacks_showFailoverAuto(t *testing.T) {
 			Name: "shop_db", Stack: "shop", Current: &volumestatus.Copy{}, Services: []string{"shop_s0"},
 			Standby: &volumestatus.Standby{Node: &volumestatus.Node{Hostname: "n3"}, Time: time.Now(), FailsOver: isAuto},
 		}}}
-		for _, path := range []string{"/volumes", "/stacks"} {
-			if page := get(t, New(newFakeFeed(v), Options{}), path).Body.String(); strings.Contains(page, ", failover auto") != isAuto {
-				t.Errorf("%s: want %t:\n%s", path, isAuto, page)
-			}
+		if page := get(t, New(newFakeFeed(v), Options{}), "/volumes").Body.String(); strings.Contains(page, ", failover auto") != isAuto {
+			t.Errorf("want %t:\n%s", isAuto, page)
 		}
 	}
 }
 
-func TestStacks_showTheirLastSnapshot(t *testing.T) {
+func TestStacks_haveNoVerdictWithoutAStatus(t *testing.T) {
 	v := stackView(1)
-	for text, status := range map[string]snapshot.Status{
-		">none yet<":                           {Due: time.Now()},
-		` old <span class="state bad">failing`: {Due: time.Now(), Time: time.Now().Add(-time.Hour), Error: "n2 is down"},
-	} {
-		v.Snapshots.Stacks = map[string]snapshot.Status{"shop": status}
-		wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks"), http.StatusOK, text)
-		wantInPage(t, get(t, New(newFakeFeed(v), Options{}), "/stacks/shop"), http.StatusOK, text, status.Error)
+	v.TracksVolumes = true
+	v.Snapshots.Stacks = map[string]snapshot.Status{"shop": {Due: time.Now()}}
+	v.Volumes = []*model.Volume{{Status: &volumestatus.Volume{
+		Name: "shop_db", Stack: "shop", Current: &volumestatus.Copy{}, Services: []string{"shop_s0"},
+		Standby: &volumestatus.Standby{Node: &volumestatus.Node{Hostname: "n3"}, Time: time.Now(), FailsOver: true},
+	}}}
+	for _, path := range []string{"/", "/stacks", "/stacks/shop"} {
+		wantNotInPage(t, get(t, New(newFakeFeed(v), Options{}), path), "failover auto", "none yet", "If its home dies")
 	}
 }

@@ -36,6 +36,8 @@ func functions() template.FuncMap {
 		"containerState": containerState,
 		"taskName":       taskName,
 		"taskState":      taskState,
+		"pauseWord":      pauseWord,
+		"pauseCause":     pauseCause,
 		"updateState":    updateState,
 		"serviceState":   serviceState,
 		"explainNode":    explainNode,

@@ -169,6 +169,9 @@ document.addEventListener('submit', (event) => {
   if (form.classList.contains('filter')) {
     event.preventDefault();
     loadFiltered(form);
+  } else if (event.submitter?.name === 'apply' && form.dataset.back) {
+    // The plan is the answer to a POST, which the browser's Back cannot load again.
+    history.replaceState(null, '', form.dataset.back);
   } else if (form.closest('dialog') && form.method === 'post') {
     event.preventDefault();
     const button = event.submitter;
