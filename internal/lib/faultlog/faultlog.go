@@ -2,6 +2,9 @@
 //
 // These are all errors, and all entries with the attribute of [Lasting]. So components log an error if users have not
 // got what they asked for, and a warning if skep mends the cause by itself or users are told in another way.
+//
+// Nothing ends an error without that attribute, so it is for what has happened, and not for what to do now. A problem
+// that the store has is only a warning: the doctor reads it there, for as long as it lasts.
 package faultlog
 
 import (

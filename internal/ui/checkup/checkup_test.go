@@ -141,3 +141,15 @@ func TestStatus_prefersTheAnswerOfSkepStatus(t *testing.T) {
 		t.Errorf("the fault begins at %v, and in the shared status at %v", faults[0].Since, current.Faults[0].Since)
 	}
 }
+
+func TestResult_takesTheRemovalOfDataOnlyFromACurrentStatus(t *testing.T) {
+	v := swarmOf(3)
+	older := finding.Finding{Check: finding.Volume, Remedy: "Run docker volume rm n1/data.", DeletesData: true}
+	r := result{}.next(doctorreport.Report{Notes: []finding.Finding{older}}, nil, v, time.Now())
+	if got := r.updatedBy(nil, v).advice; len(got) != 1 || got[0].Remedy == older.Remedy {
+		t.Errorf("without a status: %+v", got)
+	}
+	if got := r.updatedBy(&swarmstatus.Status{Advice: []finding.Finding{older}}, v).advice; len(got) != 1 || got[0].Remedy != older.Remedy {
+		t.Errorf("with a status: %+v", got)
+	}
+}

@@ -44,9 +44,17 @@ func (r result) next(found doctorreport.Report, err error, v *model.View, now ti
 	}
 	finding.KeepStarts(found.Findings, r.faults, now) // only the leader remembers them
 	return result{
-		examined: now, faults: found.Findings, advice: found.Notes, unchecked: len(found.Unchecked),
+		examined: now, faults: forLater(found.Findings), advice: forLater(found.Notes), unchecked: len(found.Unchecked),
 		down: downNodes(v), calm: calmServices(v),
 	}
+}
+
+// forLater returns findings that are safe to show until the next examination. Only a status has the removal of data.
+func forLater(found []finding.Finding) (all []finding.Finding) {
+	for _, f := range found {
+		all = append(all, f.ForLater())
+	}
+	return all
 }
 
 // updatedBy returns the result with the findings of a status, which is newer. current may be nil.
@@ -63,7 +71,7 @@ func (r result) updatedBy(current *swarmstatus.Status, v *model.View) result {
 
 // checksWithoutProbes are the kinds of findings that a status has all of. For the others, an examination may find more.
 var checksWithoutProbes = []finding.Check{
-	finding.Node, finding.Quorum, finding.Replicas, finding.Volume, finding.Snapshot, finding.Notify, finding.Disk,
+	finding.Node, finding.Quorum, finding.Replicas, finding.Volume, finding.Snapshot, finding.Notify, finding.Disk, finding.Log,
 }
 
 // merge returns the findings of a status, and those of an earlier examination that a status may lack.

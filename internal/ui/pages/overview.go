@@ -79,9 +79,12 @@ func overviewOf(v *model.View, status *status, now time.Time) overview {
 	for _, p := range all[:len(all)-o.More] {
 		if p.Kind == "node" {
 			o.Nodes = append(o.Nodes, p)
-		} else {
-			o.Services = append(o.Services, p)
+			continue
 		}
+		if s := v.Service(p.ID); p.LacksData && status.outageOf(cmp.Or(s.Stack, s.Name), s.Stack == "") != nil {
+			p.Reason.Message = "" // the outage has the ways out, and a newer estimate than the task has stored
+		}
+		o.Services = append(o.Services, p)
 	}
 	risks := status.risks()
 	o.MoreRisks = max(0, len(risks)-manyStacks)

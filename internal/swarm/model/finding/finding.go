@@ -58,6 +58,14 @@ func (f Finding) RemedyLines() []string {
 
 var sentenceEnd = regexp.MustCompile(`\. ([A-Z])`)
 
+// ForLater returns the finding for a reader who may see it after the swarm has changed. It has no Remedy that deletes data.
+func (f Finding) ForLater() Finding {
+	if f.DeletesData {
+		f.Remedy = "Run skep doctor for the commands that save and remove it."
+	}
+	return f
+}
+
 // KeepStarts sets Since in the current findings. One that goes on keeps its start, since the record of that may be
 // pruned meanwhile. A new one without a start begins now.
 func KeepStarts(current, previous []Finding, now time.Time) {

@@ -103,6 +103,16 @@ type MoveResult struct {
 	Unfit []string `json:"unfit,omitempty"`
 }
 
+// LastPlainMove returns the result of the last move if that was a plain one, or else nil. A failure counts only while the
+// data is where that move has left it: its error may advise the removal of a copy that is the current one by now.
+func (r *Record) LastPlainMove() *MoveResult {
+	last := r.LastMove
+	if last == nil || last.Kind != PlainMove || last.Error != "" && last.From.ID != r.Node.ID {
+		return nil
+	}
+	return last
+}
+
 // Displaces reports whether a move needs the tasks that mount the volume on a node to stop. r may be nil.
 //
 // A failover from a lost home leaves its tasks alone: if the home returns in time, they go on.

@@ -76,8 +76,21 @@ func Diagnose(facts Facts) doctorreport.Report {
 	d.checkSigning()
 	d.checkBackup()
 	d.checkSnapshots()
+	d.withholdRemovals()
 	d.cover()
 	return d.report
+}
+
+// withholdRemovals takes back the remedies that delete data if no manager follows a leader. Managers that this one does
+// not reach may have made that data the current one.
+func (d *diagnosis) withholdRemovals() {
+	for _, all := range [][]finding.Finding{d.report.Findings, d.report.Notes} {
+		for i, f := range all {
+			if f.DeletesData && !d.hasLeader {
+				all[i].Remedy = "Keep it until the swarm has a leader."
+			}
+		}
+	}
 }
 
 // fault adds the only fault of its kind on a node.
@@ -92,8 +105,8 @@ func (d *diagnosis) faultOf(subject string, check finding.Check, node, cause, re
 
 func (d *diagnosis) add(f finding.Finding) { d.report.Findings = append(d.report.Findings, f) }
 
-func (d *diagnosis) note(check finding.Check, node, cause, remedy string) {
-	d.report.Notes = append(d.report.Notes, finding.Finding{Check: check, Node: node, Cause: cause, Remedy: remedy})
+func (d *diagnosis) note(check finding.Check, node, cause, remedy string, owners ...string) {
+	d.report.Notes = append(d.report.Notes, finding.Finding{Check: check, Node: node, Cause: cause, Remedy: remedy, Owners: owners})
 }
 
 func (d *diagnosis) unchecked(check finding.Check, node, cause, remedy string) {

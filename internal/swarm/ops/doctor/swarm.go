@@ -83,7 +83,7 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 	swarm.checkRoot(view, now)
 	swarm.Unsigned, swarm.ExternalCAs = unsignedNodes(view, now), externalCAs(view)
 	swarm.Findings = slices.Concat(swarm.Findings, overlaps(view), testLeftovers(view, now))
-	swarm.Notes = slices.Concat(swarm.Notes, stackNotes(view), dataNotices(view), ambiguousNames(view), mistakenLabels(view))
+	swarm.Notes = slices.Concat(swarm.Notes, stackNotes(view), failedMoves(view, now), dataNotices(view), ambiguousNames(view), mistakenLabels(view))
 	if d.cfg.SwarmFindings != nil {
 		swarm.Findings = append(swarm.Findings, d.cfg.SwarmFindings()...)
 	}
@@ -217,7 +217,8 @@ func overlaps(v *store.View) (all []finding.Finding) {
 			for _, granted := range u.Stacks {
 				if access.SharedName(stack, granted) != "" {
 					all = append(all, finding.Finding{
-						Check: finding.Access, Remedy: "Rename one of the stacks, and check skep volume ls for volumes that both use.",
+						Owners: []string{finding.OfStack(stack)},
+						Check:  finding.Access, Remedy: "Rename one of the stacks, and check skep volume ls for volumes that both use.",
 						Cause: "The stack " + stack + " overlaps the stack " + granted + " of the user " + u.Name +
 							": both can name the same volumes and other objects.",
 					})

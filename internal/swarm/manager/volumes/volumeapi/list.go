@@ -162,7 +162,7 @@ func (c *catalog) describe(name string, holders []string) *volumestatus.Volume {
 			v.Move.Error = h.Error + "; " + records.StuckRemedy(h)
 		}
 	}
-	if m := r.LastMove; m != nil && m.Kind == localvolume.PlainMove {
+	if m := r.LastPlainMove(); m != nil {
 		v.LastMove = &volumestatus.MoveResult{
 			ID: m.ID, From: c.node(m.From), To: c.node(m.To), At: m.At, Error: m.Error, Automatic: m.Automatic,
 		}

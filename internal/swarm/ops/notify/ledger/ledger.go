@@ -116,9 +116,7 @@ func observe(old Ledger, report doctorreport.Report, now time.Time) (Ledger, map
 		if !strings.Contains(f.Cause, f.Node) {
 			f.Cause = f.Node + ": " + f.Cause
 		}
-		if f.DeletesData {
-			f.Remedy = "Run skep doctor for the commands that save and remove it."
-		}
+		f = f.ForLater()
 		e := old[key]
 		isExcused := f.IsReboot && e.Announced.IsZero() && now.Sub(f.Since) < reboot
 		if _, isKept := next[key]; !isExcused && (isKept || len(next) < maxEntries) {

@@ -333,7 +333,7 @@ func (o *operation) fail(ctx context.Context, failure error) (hasEnded bool, _ e
 	switch {
 	case before == nil: // it was canceled, or has been undone already
 	case o.Kind == localvolume.PlainMove:
-		o.log.Error("volume move has failed; the data stays on its node", attributes...)
+		o.log.Warn("volume move has failed; the data stays on its node", attributes...)
 	case hasEnded: // its request, or its lease, has the reason
 		o.log.Warn("volume "+o.Kind.String()+" has failed", attributes...)
 	case before.Handover.Error == "":

@@ -265,9 +265,9 @@ func (c *Controller) report(ch change) {
 		c.audit(ch.name, "give-up", old.Node)
 	case next.PerNode, next.State == old.State && !old.PerNode:
 	case next.State == localvolume.Missing:
-		c.log.Error("volume has vanished from its node; its tasks wait", "volume", ch.name, "node", next.Node.String())
+		c.log.Warn("volume has vanished from its node; its tasks wait", "volume", ch.name, "node", next.Node.String())
 	case next.State == localvolume.Ambiguous:
-		c.log.Error("several nodes have data in a volume; choose one with skep volume use", "volume", ch.name)
+		c.log.Warn("several nodes have data in a volume; choose one with skep volume use", "volume", ch.name)
 	case next.State == localvolume.Placed:
 		c.log.Info("volume was found", "volume", ch.name, "node", next.Node.String())
 	}
