@@ -11,6 +11,7 @@ import (
 
 	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/model/doctorreport"
+	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/model/swarmstatus"
 	"github.com/skep/skep/internal/ui/deployments"
 	"github.com/skep/skep/internal/ui/model"
@@ -62,6 +63,19 @@ type stackPage struct {
 	MayDeploy bool          // the user may, and no deployment of this server runs
 	// MayListSnapshots is set if the user may read the repository.
 	MayListSnapshots bool
+}
+
+// NeedsWays reports whether the page must name the ways out for lost data, because no outage and no fault does.
+func (p stackPage) NeedsWays() bool { return p.Outage == nil && !p.hasFault(finding.Volume) }
+
+// NeedsSnapshotNotice reports whether its snapshots have a problem that no fault names. Only admins get those faults.
+func (p stackPage) NeedsSnapshotNotice() bool {
+	hasProblem := p.Snapshot.Last.Error != "" || len(p.Snapshot.Last.Gaps) > 0 || p.Snapshot.Test.HasFailedTest()
+	return hasProblem && !p.hasFault(finding.Snapshot)
+}
+
+func (p stackPage) hasFault(check finding.Check) bool {
+	return p.Status != nil && slices.ContainsFunc(p.Status.Faults, func(f finding.Finding) bool { return f.Check == check })
 }
 
 // stackNetwork is a network with the services of one stack on it.

@@ -239,3 +239,13 @@ func TestStack_listsTheWorstLossesOfManyMachines(t *testing.T) {
 	wantInPage(t, w, http.StatusOK, "STAYS DOWN", "lists all 100 machines")
 	wantNotInPage(t, w, "harmless")
 }
+
+func TestStack_hasTheFaultsAndTheAdviceThatTheManagersGiveIt(t *testing.T) {
+	v, s := protectedShop()
+	s.Faults = []finding.Finding{{Check: finding.Disk, Cause: "The disk of shop is full."}}
+	s.Stacks[0].Faults = []finding.Finding{{Check: finding.Volume, Node: "n1", Cause: "It has the copy.", Remedy: "Save it. Remove it."}}
+	s.Stacks[0].Advice = []finding.Finding{{Check: finding.Snapshot, Cause: "It has no snapshot."}}
+	w := get(t, withStatus(t, v, s, nil), "/stacks/shop")
+	wantInPage(t, w, http.StatusOK, "1 fault", "It has the copy.", "<span>Remove it.</span>", `href="/nodes/n1"`, "It has no snapshot.")
+	wantNotInPage(t, w, "is full")
+}

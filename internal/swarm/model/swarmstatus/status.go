@@ -87,6 +87,8 @@ type Stack struct {
 	// Snapshot is its last snapshot, and Test the last test of one.
 	Snapshot, Test snapshot.Status `json:",omitzero"`
 	History        history.History
+	// Faults and Advice are the findings of skep doctor that concern it. Of the fault of a node, it has only its own part.
+	Faults, Advice []finding.Finding `json:",omitempty"`
 }
 
 // Loss says what becomes of a stack if one machine dies.

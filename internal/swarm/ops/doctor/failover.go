@@ -45,7 +45,7 @@ func failoverEvent(f *localvolume.Failover, hasCopies bool) finding.Finding {
 	default:
 	}
 	event := finding.Finding{
-		Check: finding.Volume, Subject: "failover " + f.ID, Since: f.At, IsEvent: true,
+		Check: finding.Volume, Subject: "failover " + f.ID, Since: f.At, IsEvent: true, Owners: []string{f.Owner},
 		Cause:  fmt.Sprintf("The %s has switched to its standby on %s, %s. ", f.Owner, f.To, why),
 		Remedy: fmt.Sprintf("Those writes were left on %s. While it is up and has them, skep doctor says how to save them.", f.From),
 	}
@@ -102,7 +102,7 @@ func lostWritesFault(v *store.View, f *localvolume.Failover, copies map[string]*
 		removals = append(removals, fmt.Sprintf("delete or move %s on %s", words.List(paths), node))
 	}
 	return finding.Finding{
-		Check: finding.Volume, Subject: "writes before failover " + f.ID, DeletesData: true,
+		Check: finding.Volume, Subject: "writes before failover " + f.ID, DeletesData: true, Owners: []string{f.Owner},
 		Cause: fmt.Sprintf("Node %s has the copy of %s that a failover has given up. Any writes there from after %s are missing from the current data: %s.",
 			node, f.Owner, utc(f.DataTime), words.List(places)),
 		Remedy: fmt.Sprintf("If you need them, save the copy with skep volume export --node %s -o older-%.6s.tar %s. Then %s.",

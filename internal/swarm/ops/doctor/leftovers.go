@@ -28,6 +28,7 @@ const measureTimeout = 3 * time.Second
 type leftovers struct {
 	node   localvolume.Node
 	places []string
+	owners []string
 	// size is in bytes. It is negative if the node has not measured them.
 	size int64
 }
@@ -55,6 +56,7 @@ func findLeftovers(v *store.View) []*leftovers {
 			}
 			byNode[c.Node.ID] = cmp.Or(byNode[c.Node.ID], &leftovers{node: c.Node, size: -1})
 			byNode[c.Node.ID].places = append(byNode[c.Node.ID].places, c.Place)
+			byNode[c.Node.ID].owners = append(byNode[c.Node.ID].owners, r.OwnerText())
 		}
 	}
 	return slices.SortedFunc(maps.Values(byNode), func(a, b *leftovers) int { return cmp.Compare(a.node.String(), b.node.String()) })
@@ -103,7 +105,7 @@ func (l *leftovers) note() finding.Finding {
 		size = ", with " + units.BytesSize(float64(l.size))
 	}
 	return finding.Finding{
-		Check: finding.Volume, DeletesData: true,
+		Check: finding.Volume, DeletesData: true, Owners: l.owners,
 		Cause:  printable(fmt.Sprintf("Node %s has %s that no service uses%s.", l.node, olderCopies(len(l.places)), size)),
 		Remedy: printable("Once you no longer need to go back, " + strings.Join(removals, ", and ") + "."),
 	}

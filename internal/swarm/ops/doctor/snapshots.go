@@ -64,9 +64,9 @@ func (d *diagnosis) checkSnapshots() {
 	}
 }
 
-func (d *diagnosis) snapshotFault(scope finding.Scope, subject, cause, remedy string) {
+func (d *diagnosis) snapshotFault(scope finding.Scope, subject, cause, remedy string, owners ...string) {
 	d.add(finding.Finding{
-		Check: finding.Snapshot, Subject: printable(subject), Scope: scope, Cause: printable(cause), Remedy: printable(remedy),
+		Check: finding.Snapshot, Subject: printable(subject), Scope: scope, Cause: printable(cause), Remedy: printable(remedy), Owners: owners,
 	})
 }
 
@@ -79,7 +79,7 @@ func (d *diagnosis) adviseSetup(lacking []string) {
 	if len(lacking) > 0 {
 		remedy = "Install restic on " + someOf(lacking) + ". " + remedy
 	}
-	d.note(finding.Snapshot, "", "No snapshot has the data of "+someOf(d.Swarm.Unsaved)+".", remedy)
+	d.note(finding.Snapshot, "", "No snapshot has the data of "+someOf(d.Swarm.Unsaved)+".", remedy, d.Swarm.Unsaved...)
 }
 
 // checkGaps adds a fault for each gap of the last snapshot of a stack. Only a new snapshot ends such a fault.
@@ -167,7 +167,7 @@ func (d *diagnosis) checkSchedule(o snapshot.Overview) {
 		check(ownerScope(finding.InSnapshot, owner), owner, s, "The snapshot of "+owner+" has failed",
 			retry+", or with skep snapshot create "+stack+".")
 		if s.Time.IsZero() && s.Error == "" {
-			d.note(finding.Snapshot, "", printable("There is no snapshot of stack "+stack+" yet."), "Wait, or run skep snapshot create.")
+			d.note(finding.Snapshot, "", printable("There is no snapshot of stack "+stack+" yet."), "Wait, or run skep snapshot create.", owner)
 		}
 	}
 	schedule := finding.Scope{Kind: finding.InSchedule}
@@ -181,11 +181,11 @@ func (d *diagnosis) checkSchedule(o snapshot.Overview) {
 	}
 	if len(failed) > 0 {
 		d.snapshotFault(schedule, "repository", withError("Snapshots fail for "+someOf(failed), o.Swarm.Error),
-			retry+", or with skep snapshot create.")
+			retry+", or with skep snapshot create.", failed...)
 	}
 	if len(late) > 0 {
 		d.snapshotFault(schedule, "schedule", "Snapshots are hours late for "+someOf(late)+".",
-			"Check whether restic hangs on the leader.")
+			"Check whether restic hangs on the leader.", late...)
 	}
 }
 
@@ -241,7 +241,7 @@ func stuckHandovers(v *store.View) (faults []finding.Finding) {
 		faults = append(faults, finding.Finding{
 			Check: finding.Volume, Subject: h.Kind.String() + " " + h.ID, Scope: finding.Scope{Kind: finding.InStore},
 			Cause:  fmt.Sprintf("The %s of %s cannot finish, and its services wait: %s.", h.Kind, someOf(h.Names()), h.Error),
-			Remedy: "You can " + records.StuckRemedy(h) + ".",
+			Remedy: "You can " + records.StuckRemedy(h) + ".", Owners: ownersOf(h.Stacks, finding.OfStack),
 		})
 	}
 	cleanFindings(faults)

@@ -17,7 +17,7 @@ func ambiguousNames(v *store.View) (notes []finding.Finding) {
 	for _, a := range servicename.Ambiguities(slices.Collect(v.Services.All())) {
 		network := v.Networks.Get(a.Network).GetSpec().GetAnnotations().GetName()
 		notes = append(notes, finding.Finding{
-			Check: finding.Network,
+			Check: finding.Network, Owners: ownersOf(a.Services, finding.OfService),
 			Cause: printable(fmt.Sprintf("In the network %s, the services %s have the name %s. "+
 				"Each of their stacks reaches its own, and other stacks reach %s.",
 				network, strings.Join(a.Services, ", "), a.Text, a.Services[0])),
@@ -29,10 +29,10 @@ func ambiguousNames(v *store.View) (notes []finding.Finding) {
 
 // mistakenLabels returns a note for each label of skep that does not have the effect that its user expects.
 func mistakenLabels(v *store.View) (notes []finding.Finding) {
-	add := func(object string, warnings []string) {
+	add := func(object string, warnings []string, owners ...string) {
 		for _, w := range warnings {
 			notes = append(notes, finding.Finding{
-				Check: finding.Label, Cause: printable(object + ": " + w + "."), Remedy: "Correct or remove the label.",
+				Check: finding.Label, Cause: printable(object + ": " + w + "."), Remedy: "Correct or remove the label.", Owners: owners,
 			})
 		}
 	}
@@ -43,8 +43,16 @@ func mistakenLabels(v *store.View) (notes []finding.Finding) {
 		add("The engine of "+name, skeplabel.Warnings(skeplabel.OnEngine, n.GetDescription().GetEngine().GetLabels()))
 	}
 	for s := range v.Services.All() {
-		add("Service "+s.GetSpec().GetAnnotations().GetName(), skeplabel.ServiceWarnings(s.GetSpec()))
+		add("Service "+s.GetSpec().GetAnnotations().GetName(), skeplabel.ServiceWarnings(s.GetSpec()), ownerOf(s))
 	}
 	slices.SortFunc(notes, func(a, b finding.Finding) int { return cmp.Compare(a.Cause, b.Cause) })
 	return notes[:min(len(notes), maxItems)]
+}
+
+// ownersOf returns finding.Finding.Owners for the names of stacks or of services.
+func ownersOf(names []string, owner func(string) string) (all []string) {
+	for _, name := range names {
+		all = append(all, owner(name))
+	}
+	return all
 }

@@ -143,7 +143,7 @@ func stackNotes(v *store.View) (notes []finding.Finding) {
 		h := advice.HomesOf(data, stack)
 		if len(h.Homes) > 1 {
 			notes = append(notes, finding.Finding{
-				Check: finding.Volume,
+				Check: finding.Volume, Owners: []string{finding.OfStack(stack)},
 				Cause: fmt.Sprintf("Stack %s needs %d machines: its data is on %s.", stack, len(h.Homes), words.List(h.Homes)),
 				Remedy: "If you want that, set x-skep: {data: spread}. Otherwise " +
 					cmp.Or(h.Move.String(), "move the data to one node. None can take it now, and skep volume move says why") + ".",
@@ -233,7 +233,7 @@ func (w *SwarmFacts) adviseCopies(v *store.View, users map[string][]*records.Use
 		}
 		slices.Sort(uncopied[owner])
 		w.Notes = append(w.Notes, finding.Finding{
-			Check: finding.Volume, Remedy: "To keep one on a second node, " + line + ".",
+			Check: finding.Volume, Owners: []string{owner}, Remedy: "To keep one on a second node, " + line + ".",
 			Cause: printable("The " + owner + " has no copy of " + words.List(uncopied[owner]) + "."),
 		})
 	}
@@ -302,7 +302,7 @@ func dataNotices(v *store.View) (notes []finding.Finding) {
 	}
 	for _, cause := range slices.Sorted(maps.Keys(services)) {
 		remedy := "Change that with docker service update " + services[cause] + ", or in its Compose file."
-		notes = append(notes, finding.Finding{Check: finding.Volume, Cause: cause, Remedy: remedy})
+		notes = append(notes, finding.Finding{Check: finding.Volume, Cause: cause, Remedy: remedy, Owners: []string{finding.OfService(services[cause])}})
 	}
 	return notes[:min(len(notes), maxItems)]
 }

@@ -35,6 +35,10 @@ func Limit(status *swarmstatus.Status, u *access.User) {
 	status.Faults = slices.DeleteFunc(status.Faults, isHidden)
 	status.HiddenFaults = all - len(status.Faults)
 	status.Advice = slices.DeleteFunc(status.Advice, isHidden)
+	for i, stack := range status.Stacks {
+		status.Stacks[i].Faults = slices.DeleteFunc(stack.Faults, isHidden)
+		status.Stacks[i].Advice = slices.DeleteFunc(stack.Advice, isHidden)
+	}
 	status.Receivers = []swarmstatus.Receiver{}
 	for _, n := range status.Nodes {
 		if n.Disk != nil {

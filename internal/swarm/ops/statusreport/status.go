@@ -32,6 +32,7 @@ func New(facts doctor.Facts, report doctorreport.Report) swarmstatus.Status {
 		status.Receivers = append(status.Receivers, r)
 	}
 	status.Stacks = stacksOf(facts, report)
+	addFindings(&status, facts.Swarm)
 	status.Machines = countMachines(status.Nodes)
 	status.Disk = fullestDisk(status.Nodes)
 	status.Messages = markReceivers(status.Receivers)
