@@ -3,6 +3,7 @@ package actions
 import (
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -61,4 +62,32 @@ func TestCancelMove(t *testing.T) {
 	p = movePage(t, func(v *volumestatus.Volume, _ *model.View) { v.Move = move })
 	wantDialogs(t, p, map[string][]string{action: {"The data stays on n2.", "it is tried again"}})
 	wantRequests(t, p, map[string]string{action: "POST /skep/volumes/data/cancel-move?"})
+}
+
+func TestMove_deletesLostWritesOnlyAfterTheUserHasReadThat(t *testing.T) {
+	const path = "/actions/volume/data/move"
+	former := []*volumestatus.Copy{{Node: volumestatus.Node{ID: "node3", Hostname: "n3"}, Origin: localvolume.Abandoned, HasLostWrites: true}}
+	for name, change := range map[string]func(*volumestatus.Volume, *model.View){
+		"data": func(v *volumestatus.Volume, _ *model.View) { v.Copies = former },
+		"files": func(v *volumestatus.Volume, view *model.View) {
+			v.Stack = "shop"
+			view.Volumes = []*model.Volume{{Status: &volumestatus.Volume{Name: "files", Stack: "shop", Copies: former}}}
+		},
+	} {
+		p := movePage(t, change)
+		w := p.get(path)
+		wantText(t, w, "n3 ("+volumestatus.LostWrites, "even if it "+volumestatus.LostWrites)
+		if _, options, _ := strings.Cut(w.Body.String(), "<option"); !strings.HasPrefix(options, ` value=""`) {
+			t.Errorf("the first option is %.60s", options)
+		}
+		wantNothingDone(t, p, p.submit(path), http.StatusBadRequest, "choose a node")
+		wantNothingDone(t, p, p.submit(path, "node", "node3", "replace", "yes"), http.StatusOK, "copy of "+name+" "+volumestatus.LostWrites)
+	}
+}
+
+func TestMove_saysThatOtherDataOnTheTargetUndoesIt(t *testing.T) {
+	p := movePage(t, func(v *volumestatus.Volume, _ *model.View) {
+		v.Unrecorded = []*volumestatus.Copy{{Node: volumestatus.Node{ID: "node3", Hostname: "n3"}}}
+	})
+	wantNothingDone(t, p, p.submit("/actions/volume/data/move", "node", "node3"), http.StatusOK, "the move will be undone")
 }

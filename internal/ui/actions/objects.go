@@ -1,6 +1,7 @@
 package actions
 
 import (
+	"cmp"
 	"context"
 	"net/url"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
 
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 	"github.com/skep/skep/internal/ui/model"
 )
 
@@ -56,7 +58,13 @@ func removeVolume(_ context.Context, t *target) (*plan, error) {
 	if v.Node == "" && everywhere(t.view) {
 		what = "All data in it is deleted, on each node that has a volume of this name."
 	}
-	return removal("volume", v.Name, v.UsedBy, []string{what}, func(ctx context.Context) error {
+	effects := []string{what}
+	for _, c := range cmp.Or(v.Status, &volumestatus.Volume{}).Copies {
+		if c.HasLostWrites {
+			effects = append(effects, "The copy on "+c.Node.String()+" "+volumestatus.LostWrites+".")
+		}
+	}
+	return removal("volume", v.Name, v.UsedBy, effects, func(ctx context.Context) error {
 		_, err := t.api.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{})
 		return err
 	}), nil

@@ -1,6 +1,9 @@
 package pages
 
 import (
+	"slices"
+
+	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/swarmstatus"
 	"github.com/skep/skep/internal/ui/model"
 )
@@ -14,7 +17,11 @@ type node struct {
 	Containers table[*model.Container] // without a swarm
 	// Homes has the volumes whose current data is on the node, and Standbys those whose standby is.
 	Homes, Standbys []*model.Volume
+	Older           []olderCopy
 }
+
+// olderCopy is a copy of a volume that is no longer the current one.
+type olderCopy struct{ Volume, Remark string }
 
 func nodeOf(v *model.View, n *model.Node, q query) node {
 	out := node{Node: n, State: nodeState(n), Swarm: v.Kind == model.Swarm}
@@ -33,6 +40,11 @@ func nodeOf(v *model.View, n *model.Node, q query) node {
 		}
 		if s.Standby.HasCopy() && s.Standby.Node.ID == n.ID {
 			out.Standbys = append(out.Standbys, volume)
+		}
+		for _, c := range slices.Concat(s.Copies, s.Renamed) {
+			if c.Node.ID == n.ID && c.Origin != localvolume.Separate {
+				out.Older = append(out.Older, olderCopy{volume.Name, copyRemark(c)})
+			}
 		}
 	}
 	return out

@@ -44,3 +44,13 @@ func TestRows_ofNodesAndVolumesNameTheirValuesOnAPhone(t *testing.T) {
 	wantInPage(t, get(t, h, "/nodes"), http.StatusOK, "wraps cards", `data-label="Role"`, `data-label="Address"`)
 	wantInPage(t, get(t, h, "/volumes"), http.StatusOK, "wraps cards", `data-label="Node"`, `data-label="Driver"`)
 }
+
+func TestPages_callTheCopyWithLostWritesThat(t *testing.T) {
+	v, _ := protectedShop()
+	v.Nodes = []*model.Node{{ID: "a"}}
+	former := &volumestatus.Copy{Node: volumestatus.Node{ID: "a"}, HasLostWrites: true}
+	v.Volumes = []*model.Volume{{Name: "db", Status: &volumestatus.Volume{Copies: []*volumestatus.Copy{former}}}}
+	h := New(newFakeFeed(v), Options{})
+	wantInPage(t, get(t, h, "/nodes/a"), http.StatusOK, "Older copies", ">db</a> ("+volumestatus.LostWrites)
+	wantInPage(t, get(t, h, "/volumes"), http.StatusOK, "a ("+volumestatus.LostWrites)
+}

@@ -31,7 +31,7 @@ func placeOf(v *model.Volume) volumePlace {
 	if s.State == volumestatus.Untracked {
 		return volumePlace{Node: strings.Join(copyNames(s.Unrecorded), ", ")}
 	}
-	p := volumePlace{Copies: append(copyNames(s.Copies), copyNames(s.Unrecorded)...)}
+	p := volumePlace{Copies: append(copyNames(slices.Concat(s.Copies, s.Renamed)), copyNames(s.Unrecorded)...)}
 	if s.Current != nil {
 		p.Node = s.Current.Node.String()
 	}
@@ -81,19 +81,34 @@ func volumeState(s *volumestatus.Volume) (state, string) {
 	return state{model.Healthy, "current"}, ""
 }
 
-// copyOrigins says why a copy is not the current one.
-var copyOrigins = map[localvolume.CopyOrigin]string{
-	localvolume.Moved:     " (older, left by a move)",
-	localvolume.Abandoned: " (older, given up)",
-	localvolume.Found:     " (found with data)",
-	localvolume.Separate:  " (of another service)",
+// copyRemark says why a copy is not the current one, in parentheses after a space. It returns "" if that is not known.
+func copyRemark(c *volumestatus.Copy) string {
+	switch {
+	case c.HasLostWrites:
+		return " (" + volumestatus.LostWrites + ")"
+	case c.Origin == localvolume.Moved:
+		return " (older, left by a move)"
+	case c.Origin == localvolume.Abandoned:
+		return " (older, given up)"
+	case c.Origin == localvolume.Replaced:
+		return " (older, replaced)"
+	case c.Origin == localvolume.Found:
+		return " (found with data)"
+	case c.Origin == localvolume.Separate:
+		return " (of another service)"
+	}
+	return ""
 }
 
-// copyNames returns the nodes of the first copies, each with the copy's origin.
+// copyNames returns the nodes of the first copies, each with its remark. Those with lost writes come first.
 func copyNames(copies []*volumestatus.Copy) []string {
-	var names []string
+	var lost, others []string
 	for _, c := range copies {
-		names = append(names, c.Node.String()+copyOrigins[c.Origin])
+		if name := c.Node.String() + copyRemark(c); c.HasLostWrites {
+			lost = append(lost, name)
+		} else {
+			others = append(others, name)
+		}
 	}
-	return words.First(names, manyCopies)
+	return words.First(append(lost, others...), manyCopies)
 }
