@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/cookiejar"
+	"net/url"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -120,5 +121,49 @@ func TestListen_saysThatThePortIsTaken(t *testing.T) {
 	defer l.Close()
 	if _, err := Listen(Config{Address: l.Addr().String()}); err == nil || !strings.Contains(err.Error(), "choose another --port") {
 		t.Errorf("got error %v", err)
+	}
+}
+
+func TestRun_admitsABrowserOverTLSOnlyWithThePassword(t *testing.T) {
+	const password = "correct horse battery"
+	files := certtest.NewAuthority(t, "test").Files("page")
+	s, err := Listen(Config{
+		API: away(t), Address: "127.0.0.1:0", Logger: slog.New(slog.DiscardHandler), Password: password,
+		CertFile: filepath.Join(files, "cert.pem"), KeyFile: filepath.Join(files, "key.pem"),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- s.Run(ctx) }()
+
+	jar, _ := cookiejar.New(nil)
+	browser := http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	statusOf := func(resp *http.Response, err error) int {
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		return resp.StatusCode
+	}
+	site := "https://" + s.listener.Addr().String()
+	for _, attempt := range []struct {
+		password string
+		want     int
+	}{{"a wrong password", http.StatusUnauthorized}, {password, http.StatusOK}} {
+		form := url.Values{"password": {attempt.password}}
+		login, _ := http.NewRequest(http.MethodPost, site+"/login", strings.NewReader(form.Encode()))
+		login.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		login.Header.Set("Origin", site)
+		statusOf(browser.Do(login))
+		if got := statusOf(browser.Get(site + s.guard.Root() + "/")); got != attempt.want {
+			t.Errorf("after %q: status %d", attempt.password, got)
+		}
+	}
+	browser.CloseIdleConnections()
+	stop()
+	if err := <-ended; err != nil {
+		t.Errorf("Run returned %v", err)
 	}
 }

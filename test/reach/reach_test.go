@@ -96,6 +96,7 @@ func TestCommands_reachEachTaskThroughEachManagerAndTransport(t *testing.T) {
 	testCommands(t, "follower to worker", atFollower, onWorker)
 	testCommands(t, "leader to follower", atLeader, onFollower) // "one machine" was the leader to itself
 	testCommands(t, "leader to worker", atLeader, onWorker)
+	t.Run("ui", func(t *testing.T) { testUI(t, atFollower, onWorker) })
 	t.Run("snapshots", func(t *testing.T) { testSnapshots(t, atFollower, onWorker) })
 	t.Run("stacks", func(t *testing.T) { testStackCommands(t, atFollower, onLeader, onFollower, onWorker) })
 }

@@ -3,6 +3,7 @@
 package ui_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/chromedp/cdproto/input"
@@ -47,6 +48,14 @@ func (b *browser) paste(t *testing.T, name, text string) {
 	}
 }
 
+// goThroughHistory presses the browser's Back for -1, and Forward for 1.
+func (b *browser) goThroughHistory(t *testing.T, steps int) {
+	t.Helper()
+	if _, err := evaluate[any](b, fmt.Sprintf("setTimeout(() => history.go(%d))", steps)); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // deployStack deploys a stack on an empty swarm, finds out why a service waits, and mends that, all on the page.
 // Only the label of n2 remains.
 func deployStack(t *testing.T, c *cluster, b *browser) {
@@ -64,6 +73,10 @@ func deployStack(t *testing.T, c *cluster, b *browser) {
 	b.wantText(t, "#outcome", "deploying")
 	b.wantText(t, "#rows", "constraints")
 	b.picture(t, "deployment")
+	b.press(t, "shop")
+	b.wantText(t, "#busy", "A deployment is running")
+	b.picture(t, "busy stack")
+	b.press(t, "Follow or stop it")
 
 	b.press(t, "shop_db")
 	b.wantText(t, "#shortage", "node.labels.zone")
@@ -83,6 +96,7 @@ func deployStack(t *testing.T, c *cluster, b *browser) {
 	b.wantText(t, "#rows [data-label=Nodes]", "n2")
 	b.wantText(t, "#losses", "STAYS DOWN")
 	b.wantText(t, "#stack-volumes", "shop_data")
+	b.wantText(t, "#stack-advice", "No snapshot has the data of stack shop")
 	b.eventually(t, "two arrows", "document.querySelectorAll('svg .waits').length === 2")
 	b.picture(t, "stack")
 	b.press(t, "Logs")
@@ -121,6 +135,11 @@ func rollStackBack(t *testing.T, b *browser) {
 	b.paste(t, "Variables", "WORD=barley\n")
 	b.press(t, "Show the plan")
 	b.press(t, "Apply this plan")
+	b.wantText(t, "#outcome", "was deployed")
+	b.goThroughHistory(t, -1)
+	b.eventually(t, "the pasted file", "document.querySelector('#compose')?.value.includes('x-shell')")
+	b.picture(t, "back")
+	b.goThroughHistory(t, 1)
 	b.wantText(t, "#outcome", "was deployed")
 	b.press(t, "shop")
 	b.wantText(t, "#h-2", "update shop_web")
