@@ -17,8 +17,8 @@ import (
 
 // Options returns the standbys that the next round may go to, or the reason why there is no round now. A new standby has no ID.
 //
-// A standby keeps its node until it is stale or drained, so that a reboot does not cause a copy of all data. Until then, the only
-// other options are former homes that have returned, unless its own node could no longer run the replicas.
+// A standby keeps its node until that has made it stale or is drained, so that a reboot does not cause a copy of all data. Until then,
+// the only other options are former homes that have returned, unless its own node could no longer run the replicas.
 func (p *Protection) Options(v *store.View, now time.Time) (options []*localvolume.Standby, obstacle string) {
 	names := slices.Sorted(maps.Keys(p.Tokens()))
 	if len(names) == 0 {
@@ -39,7 +39,7 @@ func (p *Protection) Options(v *store.View, now time.Time) (options []*localvolu
 	if why := stackdata.WhyAway(v, names); why != "" {
 		return nil, why
 	}
-	if len(p.Standbys) > 0 && !p.Standbys[0].Time.IsZero() && !p.IsStale(p.Standbys[0], now) {
+	if len(p.Standbys) > 0 && !p.Standbys[0].Time.IsZero() && !p.isFailing(p.Standbys[0], now) {
 		n := v.Nodes.Get(p.Standbys[0].Node.ID)
 		isLeaving := tasks.Availability(n) == swarmv1.NodeSpec_DRAIN && !tasks.NodeKeepsData(n)
 		if n != nil && !isLeaving && !p.getsNoLease(n) && p.CheckConstraints(n) == nil {
@@ -49,7 +49,12 @@ func (p *Protection) Options(v *store.View, now time.Time) (options []*localvolu
 	return p.candidates(now)
 }
 
-// optionsBeside is Options for a standby that is up to date on a node.
+// isFailing reports whether a standby is stale, and its node is the cause. Another node would not make a slow round faster.
+func (p *Protection) isFailing(s *localvolume.Standby, now time.Time) bool {
+	return p.IsStale(s, now) && (!s.Unfit.IsZero() || p.checkReceiver(p.view.Nodes.Get(s.Node.ID)) != nil)
+}
+
+// optionsBeside is Options for a standby that may keep its node.
 func (p *Protection) optionsBeside(n *swarmv1.Node, now time.Time) (options []*localvolume.Standby, obstacle string) {
 	if err := p.checkReceiver(n); err != nil {
 		return nil, err.Error()

@@ -497,3 +497,16 @@ func TestStandby_hasNoProblemSoonAfterItsCauseHasEnded(t *testing.T) {
 		})
 	}
 }
+
+func TestStandby_finishesASlowRoundEvenIfNoNodeHasRoomForTheReplicas(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.shop(reservingMemory)
+		s.setMemory("n2", memory-1)
+		s.setMemory("n3", memory-1)
+		s.engines.change("n1", func(d *disk) {
+			d.volumes["data"] = "a large import"
+			d.roundTime = 4 * time.Minute
+		})
+		s.wantStandbys(6*time.Minute, "n2 a large import")
+	})
+}
