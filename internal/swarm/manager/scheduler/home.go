@@ -143,7 +143,7 @@ func (cs *clusterState) reserveBest(r *round, g *group, set *datagroup.Set, allo
 		}
 	}
 	for _, record := range set.Records {
-		q.preferred = append(q.preferred, datagroup.NextHome(record))
+		q.preferred = append(q.preferred, record.NextHome())
 	}
 	cs.planHomes(r, append(presentHomes(r.view, r.dataSets()), q))
 	return cs.reserveAmong(r, g, 1, []string{q.home})

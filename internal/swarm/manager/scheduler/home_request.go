@@ -55,7 +55,7 @@ func requestsOf(
 		q := newRequest(set)
 		var homeless []*localvolume.Record
 		for _, r := range set.Records {
-			home := cmp.Or(records.Successor(view, datagroup.NextHome(r)), fixed[r.Name])
+			home := cmp.Or(records.Successor(view, r.NextHome()), fixed[r.Name])
 			q.home = cmp.Or(q.home, home)
 			if home == "" {
 				homeless = append(homeless, r)
@@ -92,7 +92,7 @@ func withUnmountedPaths(view *store.View, all []*homeRequest) []*homeRequest {
 		r := localvolume.Decode(resource)
 		hasHome := slices.ContainsFunc(all, func(q *homeRequest) bool { return q.stack == r.Stack && q.home != "" })
 		if r.Owner == "" && r.Node.ID != "" && !hasHome {
-			all = slices.Insert(all, 0, &homeRequest{stack: r.Stack, home: datagroup.NextHome(r)})
+			all = slices.Insert(all, 0, &homeRequest{stack: r.Stack, home: r.NextHome()})
 		}
 	}
 	return all

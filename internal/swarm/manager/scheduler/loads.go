@@ -73,7 +73,7 @@ func loadRequest(view *store.View, l localvolume.Load, set *datagroup.Set) *home
 	beside := set.Beside(view)
 	nodes := byHostname(slices.Collect(view.Nodes.All()))
 	for _, n := range nodes {
-		lacksMount := slices.ContainsFunc(beside, func(r *localvolume.Record) bool { return datagroup.IsAbsentFrom(r, n.GetId()) })
+		lacksMount := slices.ContainsFunc(beside, func(r *localvolume.Record) bool { return r.IsAbsentFrom(n.GetId()) })
 		if n.GetId() == l.Node.ID || l.Node.ID == "" && datagroup.CheckStaging(n) == nil && !lacksMount {
 			q.candidates = append(q.candidates, n)
 		}

@@ -183,6 +183,23 @@ func (r *Record) SeparateCopy(service string) *Copy {
 // NeverHadHome reports whether the record only repeats what the nodes have answered.
 func (r *Record) NeverHadHome() bool { return r.State == New || r.State == Shared || r.PerNode }
 
+// NextHome returns the ID of the target of the record's move, or else of its home, or "".
+func (r *Record) NextHome() string {
+	if r.Move != nil {
+		return r.Move.To.ID
+	}
+	return r.Node.ID
+}
+
+// IsAbsentFrom reports whether a node lacks data that has no home, such as a path of the machines. r may be nil.
+func (r *Record) IsAbsentFrom(nodeID string) bool {
+	hasNoHome := r != nil && (r.State == Shared || r.PerNode)
+	return hasNoHome && !slices.Contains(r.Candidates, nodeID)
+}
+
+// MayMove reports whether a task with a mount may cause a move: it writes to the volume, or no service ever did.
+func (r *Record) MayMove(m Mount) bool { return m.Writes || r.Owner == "" }
+
 // Matches reports whether a node has the recorded data, as far as it can tell.
 func (r *Record) Matches(f Facts) bool {
 	return f.Exists && (f.Token == r.Token || f.Token == "" || r.Token == "")

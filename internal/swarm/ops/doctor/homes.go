@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -19,7 +18,7 @@ func homesByNode(data *stackdata.Data) map[string][]*localvolume.Record {
 		hasSameOwner := func(other *localvolume.Record) bool {
 			return cmp.Or(other.Stack, other.Owner) == cmp.Or(r.Stack, r.Owner)
 		}
-		if home := datagroup.NextHome(r); r.State == localvolume.Placed && r.Owner != "" && !slices.ContainsFunc(homes[home], hasSameOwner) {
+		if home := r.NextHome(); r.State == localvolume.Placed && r.Owner != "" && !slices.ContainsFunc(homes[home], hasSameOwner) {
 			homes[home] = append(homes[home], r)
 		}
 	}

@@ -40,7 +40,7 @@ func Demands(v *store.View) []*Demand {
 	for s, t := range replicasWithData(v) {
 		for _, m := range localvolume.MountsOf(s, t) {
 			// A reader without the label follows if it can, and does not hold the others back.
-			if d := byVolume[m.Name]; d != nil && m.Bound && (m.Writes || StandbyInterval(s) > 0) {
+			if d := byVolume[m.Name]; d != nil && m.Bound && (m.Writes || standbyInterval(s) > 0) {
 				d.Replicas = append(d.Replicas, NextTask(v, s, t.GetSlot()))
 				break
 			}

@@ -42,20 +42,20 @@ type swarmFacts struct {
 	demands []*Demand
 }
 
-// StandbyInterval returns the interval in a service's label skep.standby, or zero.
-func StandbyInterval(s *swarmv1.Service) time.Duration {
+// standbyInterval returns the interval in a service's label skep.standby, or zero.
+func standbyInterval(s *swarmv1.Service) time.Duration {
 	return skeplabel.StandbyOf(s.GetSpec().GetAnnotations())
 }
 
 // AsksForStandby reports whether u has the label skep.standby, and the volume is its own data.
 func AsksForStandby(u *records.User, r *localvolume.Record) bool {
-	isOwn := u.Mount.NeedsHome && (MayMove(u.Mount, r) || u.Mount.IsDataPath)
-	return isOwn && IsFollower(u, r) && StandbyInterval(u.Service) > 0
+	isOwn := u.Mount.NeedsHome && (r.MayMove(u.Mount) || u.Mount.IsDataPath)
+	return isOwn && IsFollower(u, r) && standbyInterval(u.Service) > 0
 }
 
 // Protections returns all protections. No volume is in two of them.
 func Protections(v *store.View) (all []*Protection) {
-	if !slices.ContainsFunc(slices.Collect(v.Services.Unordered()), func(s *swarmv1.Service) bool { return StandbyInterval(s) > 0 }) {
+	if !slices.ContainsFunc(slices.Collect(v.Services.Unordered()), func(s *swarmv1.Service) bool { return standbyInterval(s) > 0 }) {
 		return nil
 	}
 	data := stackdata.Read(v)
@@ -81,7 +81,7 @@ func Protections(v *store.View) (all []*Protection) {
 	for _, p := range all {
 		p.swarmFacts = shared
 		for _, s := range p.Followers {
-			p.Interval = min(p.Interval, cmp.Or(StandbyInterval(s), p.Interval))
+			p.Interval = min(p.Interval, cmp.Or(standbyInterval(s), p.Interval))
 		}
 		for _, s := range standbys {
 			p.addStandby(s, taken)

@@ -41,7 +41,7 @@ func (p *Protection) Release(now time.Time) *localvolume.Release {
 // releasedServices returns the followers that ask for the standby, and all other services of their stacks.
 func (p *Protection) releasedServices() (all []*swarmv1.Service) {
 	for _, s := range p.Followers {
-		if StandbyInterval(s) > 0 {
+		if standbyInterval(s) > 0 {
 			all = lists.AppendNew(all, s)
 			all = lists.AppendNew(all, p.stacks[records.StackOf(s)]...)
 		}

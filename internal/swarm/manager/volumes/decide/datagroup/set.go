@@ -185,7 +185,7 @@ func (in scope) takenAlong(t tie) *localvolume.Record {
 	switch {
 	case !m.NeedsHome:
 	case m.Target != "", m.IsDataPath,
-		MayMove(m, r) && (t.user.Mount.WritesAtHome() || isOfStack),
+		r.MayMove(m) && (t.user.Mount.WritesAtHome() || isOfStack),
 		isOfStack && in.homeStack(r) == stack:
 		return r
 	}
@@ -203,7 +203,7 @@ func (in scope) placedOn(home localvolume.Node, volume string) *localvolume.Reco
 
 // counts reports whether a service counts as a member of its stack.
 func (in scope) counts(s *swarmv1.Service) bool {
-	return in.purpose != forStandby || StandbyInterval(s) > 0
+	return in.purpose != forStandby || standbyInterval(s) > 0
 }
 
 // homeStack returns the stack that keeps a volume at its home, or "". Mounting the data of another owner does not count.
@@ -221,17 +221,6 @@ func (in scope) homeStack(r *localvolume.Record) string {
 // IsFollower reports whether a user must run at the home of a volume, as a writer or as a reader.
 func IsFollower(u *records.User, r *localvolume.Record) bool {
 	return u.Mount.Bound && !skeplabel.IsOneOff(u.Service) && r.SeparateCopy(u.Name()) == nil
-}
-
-// MayMove reports whether a task with this mount may cause a move: it writes to the volume, or no service ever did.
-func MayMove(m localvolume.Mount, r *localvolume.Record) bool { return m.Writes || r.Owner == "" }
-
-// NextHome returns the ID of the target of a record's move, or else of its home, or "".
-func NextHome(r *localvolume.Record) string {
-	if r.Move != nil {
-		return r.Move.To.ID
-	}
-	return r.Node.ID
 }
 
 // Apart returns the volumes with another home than that of r which the users of r need together with it.

@@ -117,19 +117,13 @@ func (g *Group) CheckConstraints(n *swarmv1.Node) error {
 	return nil
 }
 
-// IsAbsentFrom reports whether a node lacks data that has no home, such as a path of the machines. r may be nil.
-func IsAbsentFrom(r *localvolume.Record, nodeID string) bool {
-	hasNoHome := r != nil && (r.State == localvolume.Shared || r.PerNode)
-	return hasNoHome && !slices.Contains(r.Candidates, nodeID)
-}
-
 // checkMounts returns an error if a follower mounts something without a home that a node lacks.
 func (g *Group) checkMounts(n *swarmv1.Node) error {
 	target := localvolume.NodeOf(n)
 	for _, u := range g.required {
 		for _, other := range u.Beside() {
 			r, _ := records.RecordFor(g.view, other.Mount)
-			if IsAbsentFrom(r, target.ID) {
+			if r.IsAbsentFrom(target.ID) {
 				return records.Conflict("node %s lacks %s, which service %s mounts; provide it there first", target, r.Name, u.Name())
 			}
 		}

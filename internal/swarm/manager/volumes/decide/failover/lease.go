@@ -105,7 +105,7 @@ func leaseFor(v *store.View, users map[string][]*records.User, s *localvolume.St
 // checkLease returns an error if a lease would not make a failover safe.
 func checkLease(v *store.View, l *localvolume.Lease, writers []*swarmv1.Service) error {
 	for _, s := range writers {
-		if datagroup.StandbyInterval(s) > 0 && !datagroup.FailsOver(s) {
+		if skeplabel.StandbyOf(s.GetSpec().GetAnnotations()) > 0 && !datagroup.FailsOver(s) {
 			return records.Conflict("service %s shares the standby; give it the label %s=auto, too", records.NameOf(s), skeplabel.Failover)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
-	"github.com/skep/skep/internal/swarm/manager/volumes/decide/datagroup"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
@@ -20,7 +19,7 @@ func Follows(v *store.View, site *Site, t *swarmv1.Task) bool {
 	home, service := v.Nodes.Get(site.Node), v.Services.Get(t.GetServiceId())
 	stays := func(name string) bool {
 		m, _ := records.MountOf(v, t, name)
-		return !datagroup.MayMove(m, cmp.Or(records.Get(v, name), site.Record))
+		return !cmp.Or(records.Get(v, name), site.Record).MayMove(m)
 	}
 	isSettled := func(name string) bool {
 		m, _ := records.MountOf(v, t, name)
