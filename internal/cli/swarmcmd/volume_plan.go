@@ -138,13 +138,24 @@ func describeGiveUp(v volumestatus.Volume, _ []volumestatus.Volume) (string, err
 func describeUse(node, older string) func(volumestatus.Volume, []volumestatus.Volume) (string, error) {
 	return func(v volumestatus.Volume, _ []volumestatus.Volume) (string, error) {
 		if older != "" {
-			return fmt.Sprintf("%s gets the data of %s on %s.%s", v.Name, older, node, fateOfCurrent(v)), nil
+			return fmt.Sprintf("%s gets the data of %s on %s.%s%s", v.Name, older, node, cautionOn(v.Renamed, node, older), fateOfCurrent(v)), nil
 		}
 		if v.Current != nil && isNode(v.Current.Node, node) {
 			return fmt.Sprintf("%s stays on %s.", v.Name, node), nil
 		}
-		return fmt.Sprintf("%s continues with its copy on %s.%s", v.Name, node, fateOfCurrent(v)), nil
+		return fmt.Sprintf("%s continues with its copy on %s.%s%s", v.Name, node, cautionOn(v.Copies, node, ""), fateOfCurrent(v)), nil
 	}
+}
+
+// cautionOn returns a sentence with the caution of the copy on a node, or "". place may be empty.
+func cautionOn(copies []*volumestatus.Copy, node, place string) string {
+	for _, c := range copies {
+		isMeant := isNode(c.Node, node) && (place == "" || c.Place == place)
+		if isMeant && c.Caution() != "" {
+			return " That copy " + c.Caution() + "."
+		}
+	}
+	return ""
 }
 
 func isNode(n volumestatus.Node, name string) bool { return n.Hostname == name || n.ID == name }
@@ -170,9 +181,9 @@ func (m *volumeMove) describe(v volumestatus.Volume, all []volumestatus.Volume) 
 		switch {
 		case !slices.ContainsFunc(slices.Concat(other.Copies, other.Unrecorded), isOnTarget):
 		case other.Name == v.Name:
-			text += fmt.Sprintf(" What %s has in it now is REPLACED.", m.node)
+			text += fmt.Sprintf(" What %s has in it now is REPLACED.%s", m.node, cautionOn(other.Copies, m.node, ""))
 		case m.stack == "" && other.Current != nil && other.Current.Node.ID == v.Current.Node.ID:
-			text += fmt.Sprintf(" If %s moves along, what %s has in that is REPLACED.", other.Name, m.node)
+			text += fmt.Sprintf(" If %s moves along, what %s has in that is REPLACED.%s", other.Name, m.node, cautionOn(other.Copies, m.node, ""))
 		}
 	}
 	return text, nil

@@ -143,6 +143,9 @@ func copyState(v volumestatus.Volume, c *volumestatus.Copy, now time.Time) strin
 
 // originOf says why and since when a copy is not the current one.
 func originOf(c *volumestatus.Copy, now time.Time) string {
+	if c.HasLostWrites {
+		return c.Caution() + " " + timeAgo(c.Since, now)
+	}
 	if c.Origin == localvolume.OfStandby {
 		return "its standby of " + timeAgo(c.Since, now)
 	}

@@ -30,6 +30,16 @@ type VolumeRecord struct {
 // VolumeCopy is a copy of a volume that is not the current one.
 type VolumeCopy struct {
 	NodeName string
+	// Caution says in words that follow "the copy" why it must not be deleted unseen. It is empty for most copies.
+	Caution string
+}
+
+// Warning returns the Caution as a clause to append to a mention of the copy, or "".
+func (c VolumeCopy) Warning() string {
+	if c.Caution == "" {
+		return ""
+	}
+	return ", and " + c.Caution
 }
 
 // recordOf returns the record of a volume, or nil.
@@ -119,14 +129,14 @@ func (c *Cluster) CheckCopy(e *engine.Engine, name string) error {
 	if record == nil {
 		return nil
 	}
-	_, isOlder := record.Copies[node.ID]
+	older, isOlder := record.Copies[node.ID]
 	switch {
 	case record.Undecided != "":
 		return Errorf(errdefs.ErrConflict, "%s", record.Undecided)
 	case isOlder, record.NodeID != "" && record.NodeID != node.ID:
-		return Errorf(errdefs.ErrConflict, "volume %s on node %s is an older copy or a separate one (see skep volume "+
+		return Errorf(errdefs.ErrConflict, "volume %s on node %s is an older copy or a separate one%[3]s (see skep volume "+
 			"ls); create the container again, or make this copy the current one: skep volume use %[1]s %[2]s",
-			name, node.Name)
+			name, node.Name, older.Warning())
 	}
 	return nil
 }

@@ -30,14 +30,14 @@ func (vs *Volumes) removeHere(ctx context.Context, name string, force bool) erro
 	}
 	if record := vs.cluster.Config.Swarm.Volume(name); record != nil {
 		node := vs.cluster.Config.OwnNode()
-		_, hasCopy := record.Copies[node]
+		older, hasCopy := record.Copies[node]
 		switch {
 		case len(own) == 0 || record.NodeID == node || record.TargetID != "":
 			return vs.removeRecorded(ctx, "", name, record, found, force)
 		case hasCopy:
-			return state.Errorf(errdefs.ErrConflict, "this machine's copy of volume %s is not the current one, so "+
+			return state.Errorf(errdefs.ErrConflict, "this machine's copy of volume %s is not the current one%s, so "+
 				"nothing was removed; see skep volume ls, and name each copy to remove, such as %s",
-				name, own[0].fullName())
+				name, older.Warning(), own[0].fullName())
 		}
 	}
 	switch {

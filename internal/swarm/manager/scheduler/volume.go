@@ -145,6 +145,11 @@ func (cs *clusterState) fitsAnywhere(view *store.View, g *group) bool {
 func restrictionReason(r *localvolume.Record, where, node string) extension.Wait {
 	format := "%s, which %s lacks; create it there, or choose a copy: skep volume use %[1]s NODE"
 	switch isDirectory := localvolume.IsDirectory(r.Name); {
+	case r.State == localvolume.Placed:
+		where = r.Copies[0].Node.String()
+		format = "%s, whose copy on %s " + volumestatus.LostWrites + ", so no task starts there; " +
+			"skep doctor says how to save and remove that copy"
+		return extension.VolumeWait(r.Name, "", fmt.Sprintf(format, r.Name, where))
 	case r.PerNode && isDirectory:
 		format = "%s, a path of the machine that %s lacks; provide it on %s"
 	case r.State == localvolume.Shared && isDirectory:

@@ -12,6 +12,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/finding"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // failoverFindings returns a note for each recent failover, and a fault for each one that has left writes on a node that has
@@ -87,26 +88,16 @@ func lostWritesFault(v *store.View, f *localvolume.Failover, copies map[string]*
 		}
 		exported = append(exported, name)
 	}
-	var names, paths, removals []string
-	for _, place := range places {
-		if localvolume.IsDirectory(place) {
-			paths = append(paths, place)
-		} else {
-			names = append(names, node.String()+"/"+place)
-		}
-	}
-	if len(names) > 0 {
-		removals = append(removals, "run docker volume rm "+strings.Join(names, " "))
-	}
-	if len(paths) > 0 {
-		removals = append(removals, fmt.Sprintf("delete or move %s on %s", words.List(paths), node))
+	removal := "Then " + removalOf(node, places, "delete or move")
+	if slices.ContainsFunc(places, func(place string) bool { return mayBeCurrent(v, node, place) }) {
+		removal = "Delete nothing there now: current data is in that place, or on its way to it"
 	}
 	return finding.Finding{
 		Check: finding.Volume, Subject: "writes before failover " + f.ID, DeletesData: true, Owners: []string{f.Owner},
-		Cause: fmt.Sprintf("Node %s has the copy of %s that a failover has given up. Any writes there from after %s are missing from the current data: %s.",
-			node, f.Owner, utc(f.DataTime), words.List(places)),
-		Remedy: fmt.Sprintf("If you need them, save the copy with skep volume export --node %s -o older-%.6s.tar %s. Then %s.",
-			node, f.ID, strings.Join(exported, " "), strings.Join(removals, ", and ")),
+		Cause: fmt.Sprintf("The copy of %s on node %s %s. Any writes there from after %s are missing from the current data: %s.",
+			f.Owner, node, volumestatus.LostWrites, utc(f.DataTime), words.List(places)),
+		Remedy: fmt.Sprintf("If you need them, save the copy with skep volume export --node %s -o older-%.6s.tar %s. %s.",
+			node, f.ID, strings.Join(exported, " "), removal),
 		Scope: finding.Scope{Kind: finding.InStore, Node: memberOf(v.Nodes.Get(node.ID)).Hostname},
 	}
 }

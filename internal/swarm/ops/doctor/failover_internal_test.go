@@ -71,3 +71,16 @@ func TestLostMajority_namesTheStacksThatLackTheirStandbysNode(t *testing.T) {
 		}
 	}
 }
+
+func TestLeftovers_neverNameCurrentData(t *testing.T) {
+	home := localvolume.Node{ID: "n1", Hostname: "n1"}
+	other := localvolume.Node{ID: "n2", Hostname: "n2"}
+	for older, current := range map[string]string{"/srv/shop": "/srv/shop/uploads", "db.older-20270101-031000": "db.older-20270101-031000"} {
+		r := &localvolume.Record{Name: "db", Owner: "web", State: localvolume.Placed, Node: home}
+		r.AddCopy(localvolume.Copy{Node: other, Place: older, Origin: localvolume.Replaced})
+		inUse := &localvolume.Record{Name: current, Owner: "archive", State: localvolume.Placed, Node: other}
+		if found := findLeftovers(stateWith(t, r, inUse)); len(found) > 0 {
+			t.Errorf("with the current data %s, the advice is %q", current, found[0].note().Remedy)
+		}
+	}
+}

@@ -54,6 +54,9 @@ func findLeftovers(v *store.View) []*leftovers {
 			if c.Place == "" || isInUse || isHandled || tasks.NodeDown(v.Nodes.Get(c.Node.ID)) {
 				continue
 			}
+			if mayBeCurrent(v, c.Node, c.Place) {
+				continue
+			}
 			byNode[c.Node.ID] = cmp.Or(byNode[c.Node.ID], &leftovers{node: c.Node, size: -1})
 			byNode[c.Node.ID].places = append(byNode[c.Node.ID].places, c.Place)
 			byNode[c.Node.ID].owners = append(byNode[c.Node.ID].owners, r.OwnerText())
@@ -86,20 +89,6 @@ func measureLeftovers(ctx context.Context, engines localvolume.Engines, all []*l
 // note returns the advice about the leftovers.
 func (l *leftovers) note() finding.Finding {
 	slices.Sort(l.places)
-	var volumes, paths, removals []string
-	for _, place := range l.places {
-		if localvolume.IsDirectory(place) {
-			paths = append(paths, place)
-		} else {
-			volumes = append(volumes, l.node.String()+"/"+place)
-		}
-	}
-	if len(volumes) > 0 {
-		removals = append(removals, "run docker volume rm "+strings.Join(volumes, " "))
-	}
-	if len(paths) > 0 {
-		removals = append(removals, fmt.Sprintf("delete %s on %s", words.List(paths), l.node))
-	}
 	size := "; skep volume ls has the sizes"
 	if l.size >= 0 {
 		size = ", with " + units.BytesSize(float64(l.size))
@@ -107,8 +96,45 @@ func (l *leftovers) note() finding.Finding {
 	return finding.Finding{
 		Check: finding.Volume, DeletesData: true, Owners: l.owners,
 		Cause:  printable(fmt.Sprintf("Node %s has %s that no service uses%s.", l.node, olderCopies(len(l.places)), size)),
-		Remedy: printable("Once you no longer need to go back, " + strings.Join(removals, ", and ") + "."),
+		Remedy: printable("Once you no longer need to go back, " + removalOf(l.node, l.places, "delete") + "."),
 	}
+}
+
+// removalOf says how to remove some volumes and paths of a node. verb is that for the paths.
+func removalOf(n localvolume.Node, places []string, verb string) string {
+	var volumes, paths, removals []string
+	for _, place := range places {
+		if localvolume.IsDirectory(place) {
+			paths = append(paths, place)
+		} else {
+			volumes = append(volumes, n.String()+"/"+place)
+		}
+	}
+	if len(volumes) > 0 {
+		removals = append(removals, "run docker volume rm "+strings.Join(volumes, " "))
+	}
+	if len(paths) > 0 {
+		removals = append(removals, fmt.Sprintf("%s %s on %s", verb, words.List(paths), n))
+	}
+	return strings.Join(removals, ", and ")
+}
+
+// mayBeCurrent reports whether the place of an older copy has the current data of any record, or is about to get it. A
+// service may mount a renamed copy, or a path inside of an older one.
+func mayBeCurrent(v *store.View, n localvolume.Node, place string) bool {
+	isThere := func(r *localvolume.Record) bool {
+		isTarget := r.Move != nil && r.Move.To.ID == n.ID
+		return r.Node.ID == n.ID || isTarget
+	}
+	if !localvolume.IsDirectory(place) {
+		return isThere(records.GetOrNew(v, place))
+	}
+	for r := range records.All(v) {
+		if isThere(r) && (r.Name == place || localvolume.IsInside(r.Name, place)) {
+			return true
+		}
+	}
+	return false
 }
 
 func olderCopies(count int) string {

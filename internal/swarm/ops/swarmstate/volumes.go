@@ -17,6 +17,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/dataspec"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // Volume implements state.Swarm.
@@ -45,7 +46,11 @@ func (s *State) Volume(name string) *state.VolumeRecord {
 		out.TargetID, out.TargetName = r.Move.To.ID, r.Move.To.String()
 	}
 	for _, c := range r.Mountable() {
-		out.Copies[records.Successor(v, c.Node.ID)] = state.VolumeCopy{NodeName: c.Node.String()}
+		older := state.VolumeCopy{NodeName: c.Node.String()}
+		if records.HasLostWrites(v, r, &c) {
+			older.Caution = volumestatus.LostWrites
+		}
+		out.Copies[records.Successor(v, c.Node.ID)] = older
 	}
 	return out
 }

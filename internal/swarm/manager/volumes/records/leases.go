@@ -14,7 +14,8 @@ func Failovers(v *store.View) []*localvolume.Failover {
 
 // HasLostWrites reports whether a copy in r has the writes that a failover has lost. c may be nil.
 func HasLostWrites(v *store.View, r *localvolume.Record, c *localvolume.Copy) bool {
-	return c != nil && slices.ContainsFunc(Failovers(v), func(f *localvolume.Failover) bool { return f.GaveUp(r, *c) })
+	return c != nil && c.Origin == localvolume.Abandoned &&
+		slices.ContainsFunc(Failovers(v), func(f *localvolume.Failover) bool { return f.GaveUp(r, *c) })
 }
 
 // LostCopies returns the copies with the writes that a failover has lost, by outermost volume.

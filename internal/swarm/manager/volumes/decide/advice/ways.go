@@ -254,8 +254,11 @@ func (a *advice) offerOlderCopy() {
 			}
 		}
 		if len(arguments) == len(a.volumes) && !tasks.NodeDown(a.view.Nodes.Get(c.Node.ID)) {
-			text := "go back to the older copy on " + c.Node.String() + ", and lose later writes" + a.mismatch()
-			a.offer(volumestatus.UseCopy, text, arguments...)
+			text := "go back to the older copy on " + c.Node.String()
+			if records.HasLostWrites(a.view, a.volumes[0], &c) {
+				text += ", which " + volumestatus.LostWrites
+			}
+			a.offer(volumestatus.UseCopy, text+", and lose later writes"+a.mismatch(), arguments...)
 			return
 		}
 	}

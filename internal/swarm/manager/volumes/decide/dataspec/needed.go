@@ -18,13 +18,14 @@ import (
 
 // IsNeeded reports whether a prune must keep a volume on a node: it is being moved, its record may be outdated, or a
 // service names it in its current or previous version, or in a task. That holds for each copy.
-// Data that an import or a standby has left under an older name may be the last good copy, and is always kept.
+// Data that an import or a standby has left under an older name may be the last good copy, and is always kept. So is
+// the copy with the writes that a failover has lost.
 func IsNeeded(v *store.View, nodeID, volume string) bool {
 	if !localvolume.OlderSince(volume).IsZero() {
 		return true
 	}
 	volume = cmp.Or(volumespec.Original(volume), volume)
-	if r := records.Get(v, volume); r != nil && (r.Move != nil || r.Unverified) {
+	if r := records.Get(v, volume); r != nil && (r.Move != nil || r.Unverified || records.HasLostWrites(v, r, r.CopyOn(nodeID))) {
 		return true
 	}
 	n := v.Nodes.Get(nodeID)

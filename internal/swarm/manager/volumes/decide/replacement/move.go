@@ -15,6 +15,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/stackdata"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
+	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
 // MoveRequest asks for a volume to be moved.
@@ -46,14 +47,26 @@ func StartMove(tx *store.Tx, req MoveRequest) (id string, names []string, err er
 	if !req.Replace {
 		move.Standby = group.StandbyOn(req.To)
 	}
-	for _, r := range slices.DeleteFunc(group.Records, records.IsOnlyReserved) {
+	moving := slices.DeleteFunc(group.Records, records.IsOnlyReserved)
+	for _, r := range moving {
+		// The installation of a standby renames that copy.
+		if !req.Replace && move.Standby == "" && records.HasLostWrites(tx.View, r, r.CopyOn(req.To)) {
+			return "", nil, records.Conflict("the copy of %s on %s %s; skep doctor says how to save and remove it, "+
+				"and skep volume move --replace replaces it", r.Name, move.To, volumestatus.LostWrites)
+		}
+	}
+	return move.ID, records.NamesOf(moving), setMoves(tx, moving, move)
+}
+
+// setMoves gives a move to some records, or with nil ends theirs.
+func setMoves(tx *store.Tx, all []*localvolume.Record, move *localvolume.Move) error {
+	for _, r := range all {
 		r.Move = move
 		if err := records.Put(tx, r); err != nil {
-			return "", nil, err
+			return err
 		}
-		names = append(names, r.Name)
 	}
-	return move.ID, names, nil
+	return nil
 }
 
 // moveReservations gives a new home to the directories in the group of first that are only reserved. It must be called

@@ -96,7 +96,8 @@ func leftNode(v *store.View, t *swarmv1.Task, directory string) string {
 }
 
 // Displaced reports whether a task must stop because a volume that it mounts is being moved, or because its node is no
-// longer the home to which it was bound. Readers stop on any node during a move, so that they follow the data.
+// longer the home to which it was bound, or has the writes that a failover has lost. Readers stop on any node during a move,
+// so that they follow the data.
 func Displaced(v *store.View, t *swarmv1.Task) bool {
 	if tasks.Occupies(t) && lacksAnonymous(v, t) {
 		return true
@@ -117,6 +118,7 @@ func Displaced(v *store.View, t *swarmv1.Task) bool {
 		wasBound = wasBound || (extension.StopDeferred(t) && belongsAtHome(t, m, r))
 		isElsewhere := r.State == localvolume.Placed && records.Successor(v, r.Node.ID) != records.Successor(v, t.GetNodeId())
 		hasLostHome := wasBound && (isElsewhere || r.State == localvolume.GivenUp)
+		hasLostHome = hasLostHome || records.HasLostWrites(v, r, r.CopyOn(t.GetNodeId()))
 		return hasLostHome || r.Displaces(t.GetNodeId()) || (m.Bound && !m.Writes && r.Displaces(r.Node.ID))
 	})
 }

@@ -36,7 +36,7 @@ type Site struct {
 	VacantHome string
 	// NewData is the name of data without a home that should get the home of its set or its stack, or empty.
 	NewData string
-	// Restrictions are the task's volumes that have no home, and allow only their Candidates.
+	// Restrictions are the task's volumes that allow only their Candidates: those without a home, and see avoidLostWrites.
 	Restrictions []*localvolume.Record
 	// Record is that of the volume which has caused Wait or Required, or else the first of Restrictions.
 	Record *localvolume.Record
@@ -104,6 +104,7 @@ func SiteFor(v *store.View, settings localvolume.Settings, service *swarmv1.Serv
 		}
 		site.prefer(v, t, m, r)
 	}
+	site.avoidLostWrites(v, mounts)
 	// New driver options must not take a replica away from its data. That node decides whether they can apply.
 	for _, m := range localvolume.OtherMountsOf(service, t) {
 		r := records.Get(v, m.Name)

@@ -9,6 +9,29 @@ import (
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
+// avoidLostWrites keeps a task from the nodes whose copy of a mounted volume has the writes that a failover has lost. No other
+// copy has them, so that holds for each task, whatever its mode and policy.
+//
+// The restriction is a record in the state Placed that has only those copies.
+func (s *Site) avoidLostWrites(v *store.View, mounts []localvolume.Mount) {
+	for _, m := range mounts {
+		r := records.GetOrNew(v, m.Name)
+		lost := slices.DeleteFunc(r.Mountable(), func(c localvolume.Copy) bool { return !records.HasLostWrites(v, r, &c) })
+		// A task that follows the data gets to such a node only after an installation has renamed the copy.
+		if len(lost) == 0 || slices.Contains(s.Volumes, m.Name) {
+			continue
+		}
+		restriction := &localvolume.Record{Name: m.Name, State: localvolume.Placed, Copies: lost}
+		for n := range v.Nodes.All() {
+			hasCopy := func(c localvolume.Copy) bool { return c.Node.ID == n.GetId() || records.Namesake(v, c.Node) == n }
+			if !slices.ContainsFunc(lost, hasCopy) {
+				restriction.Candidates = append(restriction.Candidates, n.GetId())
+			}
+		}
+		s.Restrictions = slices.Insert(s.Restrictions, 0, restriction)
+	}
+}
+
 // TakenOver reports whether an automatic failover has taken some data from a task. The task has then ended or is fenced, so no
 // successor waits for it. Its node may be up, and still unable to report its end.
 func TakenOver(v *store.View, t *swarmv1.Task) bool {
