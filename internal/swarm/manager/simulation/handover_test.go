@@ -190,7 +190,7 @@ func (w *simulatedSwarm) handOver(stack string, h *localvolume.Handover) {
 	w.storage.checkConnections()
 	w.await(func(view *store.View) string {
 		if op := records.OperationOf(view, h.ID); op != nil {
-			return fmt.Sprintf("the %s of %s does not end: %+v", h.Kind, stack, op.Handover)
+			return fmt.Sprintf("the %s of %s does not end: %+v", h.Kind, stack, op.Source)
 		}
 		return ""
 	})

@@ -14,12 +14,53 @@ import (
 
 // Operation is a move, a failover, an import or a restore that is in progress.
 type Operation struct {
-	// Move is that of the first record. It has no target if a restore has no data.
-	localvolume.Move
-	// Records is sorted by name.
+	ID    string
+	Kind  localvolume.MoveKind
+	Phase localvolume.MovePhase
+	// Records is the data that gets replaced, sorted by name. Each has its target in its Move. A restore may have none.
 	Records []*localvolume.Record
-	// Handover is set for an import and a restore.
-	Handover *localvolume.Handover
+	Source  Source
+}
+
+// Source is where the data of an operation comes from: FromHome, FromStandby or FromStaging.
+type Source interface {
+	mayUndo(localvolume.MovePhase) bool
+}
+
+// FromHome is the source of a move that copies the current data.
+type FromHome struct {
+	// First is the first record. All others have its home and its Move.
+	First    *localvolume.Record
+	Home, To localvolume.Node
+}
+
+// FromStandby is the source of a failover, and of a move to the standby's node. The standby is a copy of FromHome.
+type FromStandby struct {
+	FromHome
+	StandbyID string
+}
+
+// FromStaging is the source of an import or a restore, whose request has staged the data on the targets.
+type FromStaging struct{ *localvolume.Handover }
+
+// A move and a failover never change the home. An import and a restore may have, once they are installing.
+func (FromHome) mayUndo(localvolume.MovePhase) bool { return true }
+
+func (s FromStaging) mayUndo(phase localvolume.MovePhase) bool {
+	return len(s.Loads) == 0 || phase != localvolume.Installing
+}
+
+// sourceOf returns the source of an operation, as far as its first record has it.
+func sourceOf(first *localvolume.Record) Source {
+	move := first.Move
+	home := FromHome{First: first, Home: first.Node, To: move.To}
+	switch {
+	case move.Kind == localvolume.ImportMove, move.Kind == localvolume.RestoreMove:
+		return FromStaging{&localvolume.Handover{ID: move.ID, Kind: move.Kind}}
+	case move.Kind == localvolume.FailoverMove, move.Standby != "":
+		return FromStandby{home, move.Standby}
+	}
+	return home
 }
 
 // Operations returns all operations in progress, sorted by ID. The caller may modify them.
@@ -27,18 +68,15 @@ func Operations(v *store.View) []*Operation {
 	byID := map[string]*Operation{}
 	for _, r := range withMoves(v) {
 		if byID[r.Move.ID] == nil {
-			byID[r.Move.ID] = &Operation{Move: *r.Move}
+			byID[r.Move.ID] = &Operation{ID: r.Move.ID, Kind: r.Move.Kind, Phase: r.Move.Phase, Source: sourceOf(r)}
 		}
 		byID[r.Move.ID].Records = append(byID[r.Move.ID].Records, r)
 	}
 	for _, h := range Handovers(v) {
-		if !h.Ended.IsZero() {
-			continue
+		if h.Ended.IsZero() {
+			byID[h.ID] = cmp.Or(byID[h.ID], &Operation{ID: h.ID, Kind: h.Kind, Phase: h.Phase})
+			byID[h.ID].Source = FromStaging{h}
 		}
-		if byID[h.ID] == nil {
-			byID[h.ID] = &Operation{Move: localvolume.Move{ID: h.ID, Kind: h.Kind, Phase: h.Phase}}
-		}
-		byID[h.ID].Handover = h
 	}
 	return slices.SortedFunc(maps.Values(byID), func(a, b *Operation) int { return cmp.Compare(a.ID, b.ID) })
 }
@@ -79,25 +117,8 @@ func (op *Operation) Outermost() []*localvolume.Record {
 	return slices.DeleteFunc(slices.Clone(op.Records), isInner)
 }
 
-// Home returns the node that has the current data of a move or a failover.
-func (op *Operation) Home() localvolume.Node { return op.Records[0].Node }
-
-// PartsOf returns what the node of a load replaces.
-func (op *Operation) PartsOf(l localvolume.Load) (parts []localvolume.Part) {
-	for _, r := range op.Outermost() {
-		if slices.Contains(l.Names, r.Name) {
-			setsAside := op.Kind == localvolume.RestoreMove || r.KnowsDataOn(l.Node.ID)
-			parts = append(parts, localvolume.Part{Name: r.Name, From: r.Name, SetsAside: setsAside})
-		}
-	}
-	return parts
-}
-
-// MayUndo reports whether the current data is certainly whole, so that tasks can go on with it. A move and a failover never
-// change the home. An import and a restore may have, once they are installing.
-func (op *Operation) MayUndo() bool {
-	return op.Handover == nil || len(op.Handover.Loads) == 0 || op.Phase != localvolume.Installing
-}
+// MayUndo reports whether the current data is certainly whole, so that tasks can go on with it.
+func (op *Operation) MayUndo() bool { return op.Source.mayUndo(op.Phase) }
 
 // Handovers returns all handovers, also those that have ended. The caller may modify them.
 func Handovers(v *store.View) []*localvolume.Handover {

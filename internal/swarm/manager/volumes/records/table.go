@@ -15,18 +15,6 @@ import (
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 )
 
-// Replace stores the next version of a record. If the data has a new token at the same home, its standbys stay valid.
-// old may be nil.
-func Replace(tx *store.Tx, old, next *localvolume.Record) error {
-	isSameHome := old != nil && old.Node.ID == next.Node.ID
-	if isSameHome && next.Token != "" && next.Token != old.Token {
-		if err := RetokenStandbys(tx, old, next.Token); err != nil {
-			return err
-		}
-	}
-	return Put(tx, next)
-}
-
 // payloadType is the type of a record's payload.
 const payloadType = "skep/json"
 

@@ -12,7 +12,7 @@ import (
 
 // recordEvent adds an operation that is about to be committed to the history of each stack with some of its data.
 func recordEvent(tx *store.Tx, op *records.Operation, result Result, now time.Time) error {
-	event := history.Event{ID: op.ID, Time: now.UTC(), IsAutomatic: op.Automatic}
+	event := history.Event{ID: op.ID, Time: now.UTC()}
 	switch op.Kind {
 	case localvolume.RestoreMove: // its client records it as a deploy
 		return nil
@@ -33,6 +33,7 @@ func recordEvent(tx *store.Tx, op *records.Operation, result Result, now time.Ti
 		if r.Stack == "" || isRecorded || len(records.ServicesOf(tx.View, r.Stack)) == 0 {
 			continue
 		}
+		event.IsAutomatic = r.Move.Automatic
 		event.From = r.Node.String()
 		event.To = r.Move.To.String()
 		events = slices.Insert(events, 0, event)

@@ -1,7 +1,6 @@
 package replacement
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -70,31 +69,30 @@ func startFailover(tx *store.Tx, s *localvolume.Standby, move *localvolume.Move)
 	return move.ID, nil
 }
 
-// allowedStandby returns the standby that a failover may install, or the reason why it may not go on.
-func allowedStandby(v *store.View, op *records.Operation) (*localvolume.Standby, error) {
-	volume := op.Records[0].Name
+// allowedStandby returns the standby that the failover of a record may install, or the reason why it may not go on.
+func allowedStandby(v *store.View, r *localvolume.Record) (*localvolume.Standby, error) {
 	switch {
-	case op.Automatic:
-		return failover.CheckDue(v, volume, op.Cause)
-	case op.StopsHome():
-		return failover.CheckStandby(v, volume)
+	case r.Move.Automatic:
+		return failover.CheckDue(v, r.Name, r.Move.Cause)
+	case r.Move.StopsHome():
+		return failover.CheckStandby(v, r.Name)
 	}
-	s, err := failover.CheckFailover(v, volume)
+	s, err := failover.CheckFailover(v, r.Name)
 	if err == nil && failover.HasLivingHome(v, s) {
-		return nil, records.Conflict("%s is up again, and has newer data than the standby", op.Home())
+		return nil, records.Conflict("%s is up again, and has newer data than the standby", r.Node)
 	}
 	return s, err
 }
 
 // failoverObstacle returns an error unless the failover could still start now. If the home is lost, that is the proof that
 // the writers have stopped. Otherwise Awaited has the proof.
-func failoverObstacle(v *store.View, op *records.Operation) error {
-	s, err := allowedStandby(v, op)
+func failoverObstacle(v *store.View, op *records.Operation, from records.FromStandby) error {
+	s, err := allowedStandby(v, from.First)
 	if err != nil {
 		return err
 	}
 	isLacking := func(name string) bool { return s.Tokens[name] == "" }
-	if s.ID != op.Standby || slices.ContainsFunc(op.Names(), isLacking) {
+	if s.ID != from.StandbyID || slices.ContainsFunc(op.Names(), isLacking) {
 		return records.Conflict("its standby has changed")
 	}
 	return nil
@@ -118,36 +116,35 @@ func FailoverOutcome(v *store.View, id, volume string) (_ *localvolume.Failover,
 	return nil, true, records.Conflict("the failover has ended, and its result is no longer known; see skep volume ls")
 }
 
-// markManual keeps the leader from trying a failover that a user has begun.
-func markManual(tx *store.Tx, op *records.Operation) error {
-	for _, name := range op.Names() {
-		l := records.LeaseOf(tx.View, name)
-		if l == nil {
+// beginInstall marks the standby of an operation, so that an interrupted installation can be repeated over its own files. It
+// also keeps the leader from trying a failover that a user has begun.
+func beginInstall(tx *store.Tx, op *records.Operation, from records.FromStandby) (installs int, _ error) {
+	for _, r := range op.Records {
+		l := records.LeaseOf(tx.View, r.Name)
+		if l == nil || !r.Move.IsFailover() || r.Move.Automatic {
 			continue
 		}
 		l.IsManual = true
 		if err := records.PutJSON(tx, localvolume.LeaseKind, l.ID, l); err != nil {
-			return err
+			return 0, err
 		}
 	}
-	return nil
+	err := records.ChangeStandby(tx, from.StandbyID, func(s *localvolume.Standby) {
+		s.Installs++
+		s.Installing = true
+		installs = s.Installs
+	})
+	return installs, err
 }
 
 // commitFailover makes the node of a standby the home of its volumes, and records what that gives up. It removes
 // the earlier failovers that have nothing more to report.
-func commitFailover(tx *store.Tx, op *records.Operation, result Result, now time.Time) error {
+func commitFailover(tx *store.Tx, op *records.Operation, from records.FromStandby, result Result, now time.Time) (err error) {
 	event := &localvolume.Failover{
-		ID: op.ID, To: op.To, At: now, IsAutomatic: op.Automatic, Cause: op.Cause, IsLossless: result.IsLossless,
-		DataTime: result.Time,
-	}
-	commit := commitMove
-	if !result.IsLossless {
-		commit = giveUpHome
-		event.SetVolumes(records.NamesOf(op.Outermost()))
+		ID: op.ID, Owner: from.First.OwnerText(), From: from.Home, To: from.To, At: now, DataTime: result.Time,
+		IsAutomatic: from.First.Move.Automatic, Cause: from.First.Move.Cause, IsLossless: result.IsLossless,
 	}
 	for _, r := range op.Records {
-		event.From = cmp.Or(event.From, r.Node)
-		event.Owner = cmp.Or(event.Owner, r.OwnerText())
 		// The lease ends in this transaction. Otherwise a returning home could hold it again for a moment.
 		if l := records.LeaseOf(tx.View, r.Name); l != nil {
 			event.LastContact = l.LastContact
@@ -156,7 +153,13 @@ func commitFailover(tx *store.Tx, op *records.Operation, result Result, now time
 			}
 		}
 	}
-	if err := commit(tx, op, result, now); err != nil {
+	if result.IsLossless {
+		err = commitMove(tx, op, result, now)
+	} else {
+		event.SetVolumes(records.NamesOf(op.Outermost()))
+		err = giveUpHome(tx, op, from, result, now)
+	}
+	if err != nil {
 		return err
 	}
 	for _, f := range records.Failovers(tx.View) {
@@ -170,33 +173,32 @@ func commitFailover(tx *store.Tx, op *records.Operation, result Result, now time
 }
 
 // giveUpHome commits a failover whose standby may lack some writes of the home.
-func giveUpHome(tx *store.Tx, op *records.Operation, result Result, now time.Time) error {
-	if err := repeatUndoneJobs(tx, op, now); err != nil {
+func giveUpHome(tx *store.Tx, op *records.Operation, from records.FromStandby, result Result, now time.Time) error {
+	if err := repeatUndoneJobs(tx, op, records.StandbyOf(tx.View, from.First.Name).Release, now); err != nil {
 		return err
 	}
-	if err := clearMoves(tx, op); err != nil {
+	if err := setMoves(tx, op.Records, nil); err != nil {
 		return err
 	}
 	for _, name := range op.Names() {
 		r := records.Get(tx.View, name)
-		if err := moveReservations(tx, r, op.To, false); err != nil {
+		if err := moveReservations(tx, r, from.To, false); err != nil {
 			return err
 		}
-		if err := makeCurrent(tx, records.Get(tx.View, name), op.To.ID, result.Found[name], now); err != nil {
+		if err := makeCurrent(tx, records.Get(tx.View, name), from.To.ID, result.Found[name], now); err != nil {
 			return err
 		}
 		if err := keepMovedCopies(tx, r, result.Time); err != nil {
 			return err
 		}
 	}
-	return records.ChangeStandby(tx, op.Standby, func(stored *localvolume.Standby) {
+	return records.ChangeStandby(tx, from.StandbyID, func(stored *localvolume.Standby) {
 		maps.DeleteFunc(stored.Tokens, func(name, _ string) bool { return slices.Contains(op.Names(), name) })
 	})
 }
 
 // repeatUndoneJobs begins a new run of each job, such as a migration, if the standby may lack some of its work.
-func repeatUndoneJobs(tx *store.Tx, op *records.Operation, now time.Time) error {
-	release := records.StandbyOf(tx.View, op.Records[0].Name).Release
+func repeatUndoneJobs(tx *store.Tx, op *records.Operation, release *localvolume.Release, now time.Time) error {
 	for _, r := range op.Records {
 		for _, job := range datagroup.UndoneJobs(tx.View, r.Stack, release) {
 			next := job.GetJobStatus().GetJobIteration().GetIndex() + 1

@@ -15,7 +15,7 @@ import (
 // PlanHandover returns the operation that StartHandover would store, or the reason why the store's state does not allow it.
 // Each load must have its node.
 func PlanHandover(v *store.View, h *localvolume.Handover) (*records.Operation, error) {
-	op := &records.Operation{Move: localvolume.Move{ID: h.ID, Kind: h.Kind, Phase: localvolume.Checking}, Handover: h}
+	op := &records.Operation{ID: h.ID, Kind: h.Kind, Phase: localvolume.Checking, Source: records.FromStaging{Handover: h}}
 	stuck, err := stuckOnes(v, h)
 	if err != nil {
 		return nil, err
@@ -35,31 +35,29 @@ func PlanHandover(v *store.View, h *localvolume.Handover) (*records.Operation, e
 		}
 	}
 	slices.SortFunc(op.Records, func(a, b *localvolume.Record) int { return cmp.Compare(a.Name, b.Name) })
-	if len(op.Records) > 0 {
-		op.Move = *op.Records[0].Move
-	}
 	if err := Obstacle(v, op); err != nil {
 		return nil, err
 	}
 	if h.AssumesStop {
 		return op, nil
 	}
-	return op, checkOtherUsers(v, op)
+	return op, checkOtherUsers(v, op, h)
 }
 
 // stuckOnes returns the operations that a handover takes the place of: those of its kind that have some of its data or
 // stacks, and cannot finish. It returns an error if any other operation has.
-func stuckOnes(v *store.View, h *localvolume.Handover) (stuck []*records.Operation, _ error) {
+func stuckOnes(v *store.View, h *localvolume.Handover) (stuck []*localvolume.Handover, _ error) {
 	for _, other := range records.Operations(v) {
 		common := slices.IndexFunc(other.Records, func(r *localvolume.Record) bool {
 			return slices.ContainsFunc(h.Names(), func(name string) bool { return localvolume.Overlap(name, r.Name) })
 		})
-		former := cmp.Or(other.Handover, &localvolume.Handover{})
+		staged, _ := other.Source.(records.FromStaging)
+		former := cmp.Or(staged.Handover, &localvolume.Handover{})
 		stack := slices.IndexFunc(former.Stacks, func(stack string) bool { return slices.Contains(h.Stacks, stack) })
 		switch {
 		case common < 0 && stack < 0:
 		case former.Error != "" && covers(h, former):
-			stuck = append(stuck, other)
+			stuck = append(stuck, former)
 		case common >= 0:
 			return nil, records.CheckSettled(other.Records[common])
 		default:
@@ -88,8 +86,9 @@ func StartHandover(tx *store.Tx, h *localvolume.Handover, now time.Time) error {
 		return err
 	}
 	for _, former := range stuck {
-		h.Held = append(h.Held, former.Handover.Held...)
-		if err := endHandover(tx, former, "another "+h.Kind.String()+" has taken its place", now); err != nil {
+		h.Held = append(h.Held, former.Held...)
+		why := "another " + h.Kind.String() + " has taken its place"
+		if err := endHandover(tx, records.OperationOf(tx.View, former.ID), former, why, now); err != nil {
 			return err
 		}
 	}
@@ -102,12 +101,12 @@ func StartHandover(tx *store.Tx, h *localvolume.Handover, now time.Time) error {
 }
 
 // commitHandover makes the installed data of an import or a restore the current data.
-func commitHandover(tx *store.Tx, op *records.Operation, result Result, now time.Time) error {
-	op.Handover.Older = result.Older
-	if err := endHandover(tx, op, "", now); err != nil {
+func commitHandover(tx *store.Tx, op *records.Operation, h *localvolume.Handover, result Result, now time.Time) error {
+	h.Older = result.Older
+	if err := endHandover(tx, op, h, "", now); err != nil {
 		return err
 	}
-	for _, l := range op.Handover.Loads {
+	for _, l := range h.Loads {
 		for _, name := range l.Names {
 			if err := Use(tx, name, l.Node.ID, result.Found[name], now); err != nil {
 				return err
@@ -125,11 +124,11 @@ func commitHandover(tx *store.Tx, op *records.Operation, result Result, now time
 }
 
 // endHandover stores the result of a handover. why is empty after a success. The services that it holds stay so.
-func endHandover(tx *store.Tx, op *records.Operation, why string, now time.Time) error {
-	if err := clearMoves(tx, op); err != nil {
+func endHandover(tx *store.Tx, op *records.Operation, h *localvolume.Handover, why string, now time.Time) error {
+	if err := setMoves(tx, op.Records, nil); err != nil {
 		return err
 	}
-	ended := *op.Handover
+	ended := *h
 	ended.Ended = now
 	ended.Error = why
 	ended.Services = nil
@@ -138,7 +137,6 @@ func endHandover(tx *store.Tx, op *records.Operation, why string, now time.Time)
 
 // isBroken reports whether a handover has lost some of its moves. skep restore undoes them. The records then no
 // longer keep tasks from the data, so the handover must not go on.
-func isBroken(op *records.Operation) bool {
-	isStaged := op.Kind == localvolume.ImportMove || op.Kind == localvolume.RestoreMove
-	return isStaged && (op.Handover == nil || !slices.Equal(op.Names(), op.Handover.Names()))
+func isBroken(op *records.Operation, h *localvolume.Handover) bool {
+	return !slices.Equal(op.Names(), h.Names())
 }

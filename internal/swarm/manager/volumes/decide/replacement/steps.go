@@ -14,8 +14,8 @@ import (
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
-// ErrEnded means that an operation is no longer in the store, because it was canceled or undone.
-var ErrEnded = errors.New("the operation has ended")
+// errEnded means that an operation is no longer in the store, because it was canceled or undone.
+var errEnded = errors.New("the operation has ended")
 
 // Result is what an operation has learned on the nodes.
 type Result struct {
@@ -31,19 +31,19 @@ type Result struct {
 // Obstacle returns the reason why an operation cannot go on, as far as the store shows it. The error is a
 // [*localvolume.TargetError] if another target may work.
 func Obstacle(v *store.View, op *records.Operation) error {
-	if isBroken(op) {
+	if staged, ok := op.Source.(records.FromStaging); ok && isBroken(op, staged.Handover) {
 		return records.Conflict("skep restore has interrupted it")
 	}
-	if op.Kind == localvolume.PlainMove && tasks.NodeDown(v.Nodes.Get(op.Home().ID)) {
-		return records.Conflict("node %s went down", op.Home())
-	}
 	for _, r := range op.Records {
+		if op.Kind == localvolume.PlainMove && tasks.NodeDown(v.Nodes.Get(r.Node.ID)) {
+			return records.Conflict("node %s went down", r.Node)
+		}
 		if tasks.NodeDown(v.Nodes.Get(r.Move.To.ID)) {
 			return &localvolume.TargetError{Err: records.Conflict("node %s went down", r.Move.To)}
 		}
 	}
-	if op.IsFailover() {
-		return failoverObstacle(v, op)
+	if standby, ok := op.Source.(records.FromStandby); ok && op.Kind == localvolume.FailoverMove {
+		return failoverObstacle(v, op, standby)
 	}
 	return nil
 }
@@ -52,90 +52,46 @@ func Obstacle(v *store.View, op *records.Operation) error {
 func current(v *store.View, id string) (*records.Operation, error) {
 	op := records.OperationOf(v, id)
 	if op == nil {
-		return nil, ErrEnded
+		return nil, errEnded
 	}
 	return op, Obstacle(v, op)
 }
 
-// put stores an operation. All its records get its phase and its progress.
+// put stores an operation. All its records get its phase.
 func put(tx *store.Tx, op *records.Operation) error {
 	for _, r := range op.Records {
 		r.Move.Phase = op.Phase
-		r.Move.Copied = op.Copied
-		r.Move.Size = op.Size
 		if err := records.Put(tx, r); err != nil {
 			return err
 		}
 	}
-	if op.Handover == nil {
-		return nil
-	}
-	op.Handover.Phase = op.Phase
-	return records.PutJSON(tx, localvolume.HandoverKind, op.ID, op.Handover)
-}
-
-func clearMoves(tx *store.Tx, op *records.Operation) error {
-	for _, name := range op.Names() {
-		r := records.Get(tx.View, name)
-		r.Move = nil
-		if err := records.Put(tx, r); err != nil {
-			return err
-		}
+	if staged, ok := op.Source.(records.FromStaging); ok {
+		staged.Phase = op.Phase
+		return records.PutJSON(tx, localvolume.HandoverKind, op.ID, staged.Handover)
 	}
 	return nil
 }
 
-// Progress stores how much of a move is copied.
-func Progress(tx *store.Tx, id string, phase localvolume.MovePhase, copied, size int64) error {
-	op, err := current(tx.View, id)
-	if err != nil {
-		return err
-	}
-	op.Phase = phase
-	op.Copied = copied
-	op.Size = size
-	return put(tx, op)
-}
-
-// Stop enters the phase in which the orchestrator stops the tasks that are in the way.
-func Stop(tx *store.Tx, id string) error {
-	op, err := current(tx.View, id)
-	if err != nil {
-		return err
-	}
-	op.Phase = localvolume.Stopping
-	if op.Handover != nil {
-		if err := hold(tx, op.Handover); err != nil {
-			return err
-		}
-	}
-	return put(tx, op)
-}
-
-// BeginInstall is the last transaction before a node changes its files. It proves that this manager still leads, so that a
-// former leader installs nothing. note gets each record, to enter what the installation may leave on the target.
-// installs is the new Standby.Installs, if the operation has a standby.
-func BeginInstall(tx *store.Tx, id string, note func(*localvolume.Record)) (installs int, _ error) {
+// Enter stores the phase of an operation. edit gets each record, to enter the progress, or what an installation may leave on
+// the target. installs is the new Standby.Installs, if a standby is about to be installed.
+//
+// In the phase Stopping, the orchestrator stops the tasks that are in the way. Installing is the last transaction before a node
+// changes its files. It proves that this manager still leads, so that a former leader installs nothing.
+func Enter(tx *store.Tx, id string, phase localvolume.MovePhase, edit func(*localvolume.Record)) (installs int, _ error) {
 	op, err := current(tx.View, id)
 	if err != nil {
 		return 0, err
 	}
-	op.Phase = localvolume.Installing
-	op.Copied = op.Size
+	op.Phase = phase
 	for _, r := range op.Records {
-		note(r)
+		edit(r)
 	}
-	if op.IsFailover() && !op.Automatic {
-		if err := markManual(tx, op); err != nil {
-			return 0, err
-		}
+	if staged, ok := op.Source.(records.FromStaging); ok && phase == localvolume.Stopping {
+		err = hold(tx, staged.Handover)
 	}
-	// With Installing, an interrupted installation can be repeated over its own files.
-	err = records.ChangeStandby(tx, op.Standby, func(s *localvolume.Standby) {
-		s.Installs++
-		s.Installing = true
-		installs = s.Installs
-	})
+	if standby, ok := op.Source.(records.FromStandby); ok && phase == localvolume.Installing {
+		installs, err = beginInstall(tx, op, standby)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -158,21 +114,20 @@ func Commit(tx *store.Tx, id string, result Result, now time.Time) error {
 	if err := recordEvent(tx, op, result, now); err != nil {
 		return err
 	}
-	switch op.Kind {
-	case localvolume.PlainMove:
-		return commitMove(tx, op, result, now)
-	case localvolume.FailoverMove:
-		return commitFailover(tx, op, result, now)
-	default:
-		return commitHandover(tx, op, result, now)
+	if staged, ok := op.Source.(records.FromStaging); ok {
+		return commitHandover(tx, op, staged.Handover, result, now)
 	}
+	if standby, ok := op.Source.(records.FromStandby); ok && op.Kind == localvolume.FailoverMove {
+		return commitFailover(tx, op, standby, result, now)
+	}
+	return commitMove(tx, op, result, now)
 }
 
 // NoteOlderCopies records the older copies that one target has reported, while others have yet to install their data.
 func NoteOlderCopies(tx *store.Tx, id string, older map[string]string, now time.Time) error {
 	op := records.OperationOf(tx.View, id)
 	if op == nil {
-		return ErrEnded
+		return errEnded
 	}
 	return addOlderCopies(tx, op, older, now)
 }
@@ -210,26 +165,18 @@ func Fail(tx *store.Tx, id string, failure error, older map[string]string, now t
 		return false, err
 	}
 	why := fmt.Sprintf("%.*s", maxReason, failure)
-	_, dueToTarget := errors.AsType[*localvolume.TargetError](failure)
+	staged, isStaged := op.Source.(records.FromStaging)
 	switch {
+	case !isStaged:
+		_, dueToTarget := errors.AsType[*localvolume.TargetError](failure)
+		return true, undoMove(tx, op, why, dueToTarget, now)
 	case op.MayUndo():
-		return true, undo(tx, op, why, dueToTarget, now)
-	case isBroken(op):
-		return true, endHandover(tx, op, why, now)
+		return true, undoHandover(tx, op, staged.Handover, why, now)
+	case isBroken(op, staged.Handover):
+		return true, endHandover(tx, op, staged.Handover, why, now)
 	}
-	op.Handover.Error = why
+	staged.Error = why
 	return false, put(tx, op)
-}
-
-// undo ends an operation, and lets the tasks go on with the data that the homes have.
-func undo(tx *store.Tx, op *records.Operation, why string, dueToTarget bool, now time.Time) error {
-	if op.Handover == nil {
-		return undoMove(tx, op, why, dueToTarget, now)
-	}
-	if err := release(tx, op.Handover); err != nil {
-		return err
-	}
-	return endHandover(tx, op, why, now)
 }
 
 // Cancel undoes the operation of a volume. An import or a restore that is installing can be canceled only if it cannot finish.
@@ -256,8 +203,13 @@ func CancelRestore(tx *store.Tx, stack string, now time.Time) error {
 }
 
 func cancel(tx *store.Tx, op *records.Operation, subject string, now time.Time) error {
-	if !op.MayUndo() && op.Handover.Error == "" {
+	const why = "a user has canceled it"
+	staged, isStaged := op.Source.(records.FromStaging)
+	if !isStaged {
+		return undoMove(tx, op, why, false, now)
+	}
+	if !op.MayUndo() && staged.Error == "" {
 		return records.Conflict("the %s of %s is replacing its files; wait until it has ended, or has reported an error", op.Kind, subject)
 	}
-	return undo(tx, op, "a user has canceled it", false, now)
+	return undoHandover(tx, op, staged.Handover, why, now)
 }

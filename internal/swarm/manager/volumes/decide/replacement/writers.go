@@ -2,6 +2,7 @@ package replacement
 
 import (
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -28,14 +29,15 @@ func Awaited(v *store.View, op *records.Operation) (all []*swarmv1.Task) {
 			}
 		}
 	}
-	if op.Kind != localvolume.RestoreMove {
+	staged, isStaged := op.Source.(records.FromStaging)
+	if !isStaged || len(staged.Stacks) == 0 {
 		return all
 	}
 	for t := range v.Tasks.All() {
 		s := v.Services.Get(t.GetServiceId())
 		isStopped := s == nil || skeplabel.IsHeld(s.GetSpec())
 		mayRun := tasks.Wanted(t) || tasks.Occupies(t) && !tasks.NodeDown(v.Nodes.Get(t.GetNodeId()))
-		if mayRun && isStopped && isRestored(op, t) {
+		if mayRun && isStopped && isRestored(staged.Handover, t) {
 			all = lists.AppendNew(all, t)
 		}
 	}
@@ -69,20 +71,20 @@ func failoverStopsOn(v *store.View, r *localvolume.Record) bool {
 	return !tasks.NodeDown(v.Nodes.Get(r.Node.ID))
 }
 
-// isRestored reports whether a task belongs to a service that an operation replaces.
-func isRestored(op *records.Operation, t *swarmv1.Task) bool {
+// isRestored reports whether a task belongs to a service that a restore replaces.
+func isRestored(h *localvolume.Handover, t *swarmv1.Task) bool {
 	service := t.GetServiceAnnotations()
-	isOfStack := op.Handover != nil && slices.Contains(op.Handover.Stacks, service.GetLabels()[swarmv1.LabelStack])
+	isOfStack := slices.Contains(h.Stacks, service.GetLabels()[swarmv1.LabelStack])
 	return isOfStack && skeplabel.OneOffOf(service) == ""
 }
 
 // checkOtherUsers returns an error if an import or a restore would take the data from under a service that nobody has
 // stopped. If these are ordinary services, the error has one command that stops them all.
-func checkOtherUsers(v *store.View, op *records.Operation) error {
+func checkOtherUsers(v *store.View, op *records.Operation, h *localvolume.Handover) error {
 	var users []*swarmv1.Service
 	for _, r := range op.Records {
 		for t := range v.Tasks.All() {
-			if isRestored(op, t) || !isInTheWay(v, t, r) {
+			if isRestored(h, t) || !isInTheWay(v, t, r) {
 				continue
 			}
 			s := v.Services.Get(t.GetServiceId())
@@ -139,8 +141,8 @@ func hold(tx *store.Tx, h *localvolume.Handover) error {
 	return nil
 }
 
-// release undoes hold.
-func release(tx *store.Tx, h *localvolume.Handover) error {
+// undoHandover ends an import or a restore, and lets the services that it holds go on with the data that the homes have.
+func undoHandover(tx *store.Tx, op *records.Operation, h *localvolume.Handover, why string, now time.Time) error {
 	for _, id := range h.Held {
 		s := tx.Services.Get(id)
 		if s == nil {
@@ -150,7 +152,7 @@ func release(tx *store.Tx, h *localvolume.Handover) error {
 			return err
 		}
 	}
-	return nil
+	return endHandover(tx, op, h, why, now)
 }
 
 // editLabels changes the labels of a service in a stack, without starting an update.

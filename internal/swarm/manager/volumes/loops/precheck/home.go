@@ -20,7 +20,7 @@ func (c Checker) checkHomes(ctx context.Context, op *records.Operation, report *
 	view := c.Store.View()
 	for _, r := range op.Records {
 		// A container must not keep a stack at a home that cannot serve it.
-		isUrgent := op.IsFailover() && op.Cause != localvolume.UserRequest
+		isUrgent := r.Move.IsFailover() && r.Move.Cause != localvolume.UserRequest
 		if isUrgent || tasks.NodeDown(view.Nodes.Get(r.Node.ID)) {
 			continue
 		}
@@ -34,11 +34,11 @@ func (c Checker) checkHomes(ctx context.Context, op *records.Operation, report *
 // measure checks the volumes of a plain move at their home. A standby has most of the data, so its size does not matter.
 func (c Checker) measure(ctx context.Context, op *records.Operation, report *Report) error {
 	var limit int64
-	if op.Automatic {
-		limit = max(c.Settings.MoveLimit, 1)
-	}
-	if op.Standby != "" {
+	home, isCopied := op.Source.(records.FromHome)
+	if !isCopied {
 		limit = 1
+	} else if home.First.Move.Automatic {
+		limit = max(c.Settings.MoveLimit, 1)
 	}
 	paths := map[string]string{}
 	for _, r := range op.Records {
@@ -53,7 +53,7 @@ func (c Checker) measure(ctx context.Context, op *records.Operation, report *Rep
 			}
 			continue
 		}
-		if op.Standby != "" {
+		if !isCopied {
 			continue
 		}
 		report.Size += usage.Bytes

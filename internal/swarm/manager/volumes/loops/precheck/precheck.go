@@ -56,8 +56,8 @@ type Report struct {
 // Check returns the reason why an operation would fail, as far as that can be known. It creates the volumes with driver
 // options on the targets, and changes nothing else.
 func (c Checker) Check(ctx context.Context, op *records.Operation) (Report, error) {
-	if op.Handover != nil {
-		if err := c.Services.CheckRestore(ctx, op.Handover); err != nil {
+	if staged, ok := op.Source.(records.FromStaging); ok {
+		if err := c.Services.CheckRestore(ctx, staged.Handover); err != nil {
 			return Report{}, err
 		}
 	}
@@ -75,8 +75,8 @@ func (c Checker) check(ctx context.Context, op *records.Operation, defines bool)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	report := Report{Targets: map[string]localvolume.Usage{}}
-	if op.Handover != nil {
-		if err := c.checkLoads(op.Handover); err != nil {
+	if staged, ok := op.Source.(records.FromStaging); ok {
+		if err := c.checkLoads(staged.Handover); err != nil {
 			return report, err
 		}
 	}
@@ -90,8 +90,10 @@ func (c Checker) check(ctx context.Context, op *records.Operation, defines bool)
 		}
 		report.Targets[r.Name] = usage
 	}
-	if err := c.checkStandbyRoom(ctx, op); err != nil {
-		return report, &localvolume.TargetError{Err: err}
+	if standby, ok := op.Source.(records.FromStandby); ok {
+		if err := c.checkStandbyRoom(ctx, op, standby); err != nil {
+			return report, &localvolume.TargetError{Err: err}
+		}
 	}
 	return report, c.CheckTargetData(ctx, op, report)
 }
@@ -114,10 +116,11 @@ func (c Checker) checkLoads(h *localvolume.Handover) error {
 // For a path, the node reports such containers in Usage.Immovable.
 func (c Checker) CheckContainers(op *records.Operation, n localvolume.Node, name string) error {
 	view := c.Store.View()
+	_, isStaged := op.Source.(records.FromStaging) // a handover has checked its tasks
 	stopping := replacement.Awaited(view, op)
 	isPart := func(mount localvolume.Mount) bool { return localvolume.IsInside(mount.Name, name) }
 	for t := range view.Tasks.ByNode(n.ID) {
-		stays := op.Handover == nil && tasks.Active(t) && !slices.Contains(stopping, t) // a handover has checked its tasks
+		stays := !isStaged && tasks.Active(t) && !slices.Contains(stopping, t)
 		if stays && slices.ContainsFunc(localvolume.MountsOf(view.Services.Get(t.GetServiceId()), t), isPart) {
 			return records.Conflict("task %s on %s mounts a part of %s, and would not follow it; stop it first", swarmv1.TaskName(t), n, name)
 		}

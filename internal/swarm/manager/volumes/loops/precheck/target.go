@@ -18,8 +18,8 @@ import (
 func (c Checker) definition(op *records.Operation, n localvolume.Node, name string) *localvolume.Definition {
 	view := c.Store.View()
 	services := records.Services(records.Users(view)[name])
-	if op.Kind == localvolume.RestoreMove {
-		services = op.Handover.NewServices()
+	if staged, ok := op.Source.(records.FromStaging); ok && op.Kind == localvolume.RestoreMove {
+		services = staged.NewServices()
 	}
 	return records.DefinitionOn(services, view.Nodes.Get(n.ID), name)
 }
@@ -36,22 +36,24 @@ func (c Checker) checkTarget(
 	if err != nil {
 		return localvolume.Usage{}, err
 	}
-	if s := records.StandbyOf(c.Store.View(), r.Name); op.Handover == nil && op.Standby != "" {
-		if s == nil || s.ID != op.Standby {
+	if standby, ok := op.Source.(records.FromStandby); ok {
+		s := records.StandbyOf(c.Store.View(), r.Name)
+		if s == nil || s.ID != standby.StandbyID {
 			return localvolume.Usage{}, errors.New("its standby has changed")
 		}
 		return checkStandbyPlace(ctx, c.Store.View(), c.Engines, s, r.Name)
 	}
+	_, isCopied := op.Source.(records.FromHome)
 	usage, err := c.Engines.Usage(ctx, target.ID, place, 1)
 	switch {
 	case err != nil:
 		return usage, err
 	case usage.Immovable != "":
 		return usage, records.Conflict("%s", usage.Immovable)
-	case usage.CannotReceive != "" && (op.Handover == nil || usage.Path != "" || usage.Files > 0):
+	case usage.CannotReceive != "" && (isCopied || usage.Path != "" || usage.Files > 0):
 		// An import fills an empty volume by a rename, which any file system can do.
 		return usage, records.Conflict("%s", usage.CannotReceive)
-	case op.Handover != nil: // its staging finds out whether there is room
+	case !isCopied: // the staging finds out whether there is room
 	case usage.UserMapping != report.userMapping && usage.UserMapping != "" && report.userMapping != "":
 		return usage, fmt.Errorf("the engines map users differently: userns-remap is %s on %s and %s on %s",
 			report.userMapping, r.Node, usage.UserMapping, target)
@@ -110,12 +112,9 @@ func CheckStandby(ctx context.Context, v *store.View, engines localvolume.Engine
 	return nil
 }
 
-// checkStandbyRoom returns an error if an operation installs a standby, and its data would not fit into its places.
-func (c Checker) checkStandbyRoom(ctx context.Context, op *records.Operation) error {
-	if op.Handover != nil || op.Standby == "" {
-		return nil
-	}
-	s := &localvolume.Standby{ID: op.Standby, Node: op.To, Tokens: map[string]string{}}
+// checkStandbyRoom returns an error if the data of a standby would not fit into its places.
+func (c Checker) checkStandbyRoom(ctx context.Context, op *records.Operation, from records.FromStandby) error {
+	s := &localvolume.Standby{ID: from.StandbyID, Node: from.To, Tokens: map[string]string{}}
 	for _, r := range op.Records {
 		s.Tokens[r.Name] = r.Token
 	}
@@ -152,11 +151,12 @@ func checkStandbyPlace(
 func (c Checker) CheckTargetData(ctx context.Context, op *records.Operation, report Report) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	_, isCopied := op.Source.(records.FromHome)
 	for _, r := range op.Outermost() {
-		if err := c.checkInnerData(op, r); err != nil {
+		if err := c.checkInnerData(r); err != nil {
 			return &localvolume.TargetError{Err: err}
 		}
-		if op.Handover != nil || op.Standby != "" || op.Replace {
+		if !isCopied || r.Move.Replace {
 			continue
 		}
 		if err := c.checkExpendable(ctx, r, report.Targets[r.Name].Path); err != nil {
@@ -168,13 +168,13 @@ func (c Checker) CheckTargetData(ctx context.Context, op *records.Operation, rep
 
 // checkInnerData returns an error if a move would bring a directory to a node that has other current data inside of it. An
 // import or a restore may replace a directory without naming the paths in it, which then need skep volume use.
-func (c Checker) checkInnerData(op *records.Operation, r *localvolume.Record) error {
-	if op.Kind != localvolume.PlainMove {
+func (c Checker) checkInnerData(r *localvolume.Record) error {
+	if r.Move.Kind != localvolume.PlainMove {
 		return nil
 	}
 	for other := range records.All(c.Store.View()) {
-		if other.Node.ID == op.To.ID && localvolume.IsInside(other.Name, r.Name) {
-			return fmt.Errorf("node %s has the current data of %s; move that to %s first", op.To, other.Name, r.Node)
+		if other.Node.ID == r.Move.To.ID && localvolume.IsInside(other.Name, r.Name) {
+			return fmt.Errorf("node %s has the current data of %s; move that to %s first", r.Move.To, other.Name, r.Node)
 		}
 	}
 	return nil

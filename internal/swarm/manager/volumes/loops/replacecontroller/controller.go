@@ -108,9 +108,8 @@ func (c *Controller) supervise(ctx context.Context, goroutines *sync.WaitGroup, 
 	}
 	for _, op := range all {
 		o := c.newOperation(op)
-		work := o.work()
 		var hasEnded bool
-		err := panics.Contain(ctx, work, func(ctx context.Context) (err error) {
+		err := panics.Contain(ctx, o.work, func(ctx context.Context) (err error) {
 			hasEnded, err = o.failIfBlocked(ctx, view, running[op.ID] != nil)
 			return err
 		})
@@ -121,7 +120,7 @@ func (c *Controller) supervise(ctx context.Context, goroutines *sync.WaitGroup, 
 			working, cancel := context.WithCancel(ctx)
 			running[op.ID] = cancel
 			goroutines.Go(func() {
-				panics.LoopFor(working, "finish an operation", work.Object, func(working context.Context) { o.run(working, ctx) })
+				panics.LoopFor(working, "finish an operation", o.work.Object, func(working context.Context) { o.run(working, ctx) })
 			})
 		}
 	}

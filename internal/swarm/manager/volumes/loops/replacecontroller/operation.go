@@ -1,10 +1,10 @@
 package replacecontroller
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -57,29 +57,40 @@ type operation struct {
 	*Controller
 	// Operation is as it was when this leader took it up, except for its phase.
 	*records.Operation
+	from source
+	// log and work name the operation, in the log and in the report of a panic.
+	log    *slog.Logger
+	work   panics.Work
 	report precheck.Report
 	result replacement.Result
-	// installs is the result of replacement.BeginInstall.
+	// installs is the result of replacement.Enter.
 	installs int
+	// hasFailed is set once an attempt has failed.
+	hasFailed bool
 }
 
 func (c *Controller) newOperation(op *records.Operation) *operation {
-	o := &operation{Controller: c, Operation: op}
+	o := &operation{Controller: c, Operation: op, log: c.log.With("volumes", strings.Join(op.Names(), ","))}
 	o.result.Older = map[string]string{}
 	o.result.Found = map[string]localvolume.Facts{}
 	o.result.Left = map[string]localvolume.Usage{}
-	return o
-}
-
-func (o *operation) newSource() source {
-	switch {
-	case o.Handover != nil:
-		return stagedSource{o}
-	case o.Standby != "":
-		return &standbySource{operation: o}
-	default:
-		return &passSource{operation: o}
+	names := op.Names()
+	switch from := op.Source.(type) {
+	case records.FromHome:
+		o.from = &passSource{operation: o, FromHome: from}
+		o.log = o.log.With("from", from.Home.String(), "to", from.To.String())
+	case records.FromStandby:
+		o.from = &standbySource{operation: o, FromStandby: from, move: from.First.Move}
+		o.log = o.log.With("from", from.Home.String(), "to", from.To.String())
+	case records.FromStaging:
+		o.from = stagedSource{operation: o, handover: from.Handover}
+		o.log = o.log.With("stacks", strings.Join(from.Stacks, ","))
+		if len(from.Stacks) > 0 {
+			names = from.Stacks
+		}
 	}
+	o.work = panics.Work{Name: "carry out an operation", Object: op.Kind.String() + " of " + strings.Join(names, ", ")}
+	return o
 }
 
 // run finishes or undoes the operation, unless ctx is done first. leading outlasts ctx if only the operation has ended.
@@ -92,10 +103,9 @@ func (o *operation) run(ctx, leading context.Context) {
 			return
 		}
 	}
-	o.log.Info("volume "+o.Kind.String()+" has begun", o.attributes()...)
-	from := o.newSource()
+	o.log.Info("volume " + o.Kind.String() + " has begun")
 	for pause := (backoff.Backoff{Min: pollInterval, Max: retryInterval}); ctx.Err() == nil; _ = pause.Wait(ctx) {
-		failure := panics.Try(ctx, o.work(), func(ctx context.Context) error { return o.carryOut(ctx, from) })
+		failure := panics.Try(ctx, o.work, o.carryOut)
 		if failure == nil || o.storeFailure(ctx, failure) {
 			break
 		}
@@ -104,17 +114,8 @@ func (o *operation) run(ctx, leading context.Context) {
 	ctx, cancel := context.WithTimeout(leading, discardTimeout)
 	defer cancel()
 	if ctx.Err() == nil && records.OperationOf(o.Store.View(), o.ID) == nil {
-		from.discard(ctx)
+		o.from.discard(ctx)
 	}
-}
-
-// work names the operation in the report of a panic.
-func (o *operation) work() panics.Work {
-	names := o.Names()
-	if o.Handover != nil && len(o.Handover.Stacks) > 0 {
-		names = o.Handover.Stacks
-	}
-	return panics.Work{Name: "carry out an operation", Object: o.Kind.String() + " of " + strings.Join(names, ", ")}
 }
 
 // storeFailure calls fail until that is stored or ctx is done. It reports whether the operation has ended.
@@ -128,13 +129,13 @@ func (o *operation) storeFailure(ctx context.Context, failure error) bool {
 }
 
 // carryOut has the five steps.
-func (o *operation) carryOut(ctx context.Context, from source) error {
+func (o *operation) carryOut(ctx context.Context) error {
 	o.awaitEngines(ctx)
 	if o.MayUndo() {
-		if err := o.prepare(ctx, from); err != nil {
+		if err := o.prepare(ctx); err != nil {
 			return err
 		}
-		if err := o.enter(ctx, localvolume.Stopping, func(tx *store.Tx) error { return replacement.Stop(tx, o.ID) }); err != nil {
+		if err := o.enter(ctx, localvolume.Stopping, func(*localvolume.Record) {}); err != nil {
 			return err
 		}
 	}
@@ -142,17 +143,17 @@ func (o *operation) carryOut(ctx context.Context, from source) error {
 	if err != nil {
 		return err
 	}
-	if err := from.complete(ctx, deadline); err != nil {
+	if err := o.from.complete(ctx, deadline); err != nil {
 		return err
 	}
-	if err := o.install(ctx, from); err != nil {
+	if err := o.install(ctx); err != nil {
 		return err
 	}
 	return o.commit(ctx)
 }
 
 // prepare checks and stages. If a former leader has stopped the writers already, staging beside them would only delay them.
-func (o *operation) prepare(ctx context.Context, from source) (err error) {
+func (o *operation) prepare(ctx context.Context) (err error) {
 	o.report, err = o.Check(ctx, o.Operation)
 	if err != nil {
 		return err
@@ -160,12 +161,16 @@ func (o *operation) prepare(ctx context.Context, from source) (err error) {
 	if o.Phase != localvolume.Checking {
 		return nil
 	}
-	return from.stage(ctx)
+	return o.from.stage(ctx)
 }
 
-// enter stores the transaction that begins a phase.
-func (o *operation) enter(ctx context.Context, phase localvolume.MovePhase, change func(*store.Tx) error) error {
-	if err := o.Store.Update(ctx, change); err != nil {
+// enter stores the transaction that begins a phase. edit is that of replacement.Enter.
+func (o *operation) enter(ctx context.Context, phase localvolume.MovePhase, edit func(*localvolume.Record)) error {
+	err := o.Store.Update(ctx, func(tx *store.Tx) (err error) {
+		o.installs, err = replacement.Enter(tx, o.ID, phase, edit)
+		return err
+	})
+	if err != nil {
 		// The transaction may have been committed all the same.
 		if stored := records.OperationOf(o.Store.View(), o.ID); stored != nil {
 			o.Phase = stored.Phase
@@ -194,10 +199,10 @@ func (o *operation) awaitEngines(ctx context.Context) {
 func (o *operation) awaitStop(ctx context.Context) (deadline time.Time, err error) {
 	began := time.Now()
 	margin := stopMargin
-	if o.IsFailover() {
+	for _, r := range o.Records {
 		// The tasks of a home that does not answer count until its lease has expired.
-		if l := records.LeaseOf(o.Store.View(), o.Records[0].Name); l != nil {
-			margin += l.Wait()
+		if l := records.LeaseOf(o.Store.View(), r.Name); l != nil && r.Move.IsFailover() {
+			margin = stopMargin + l.Wait()
 		}
 	}
 	deadline = began.Add(margin)
@@ -222,8 +227,10 @@ func (o *operation) awaitStop(ctx context.Context) (deadline time.Time, err erro
 }
 
 func (o *operation) notStopped(t *swarmv1.Task) error {
-	if o.IsFailover() && t.GetNodeId() == o.Home().ID {
-		return fmt.Errorf("task %s has not stopped; switch %s off, and try again when it is Down", swarmv1.TaskName(t), o.Home())
+	for _, r := range o.Records {
+		if r.Move.IsFailover() && t.GetNodeId() == r.Node.ID {
+			return fmt.Errorf("task %s has not stopped; switch %s off, and try again when it is Down", swarmv1.TaskName(t), r.Node)
+		}
 	}
 	return fmt.Errorf("task %s has not stopped", swarmv1.TaskName(t))
 }
@@ -253,15 +260,11 @@ func isDueToTarget(err error) bool {
 }
 
 // install lets the source replace the data on the targets, and asks these for the result.
-func (o *operation) install(ctx context.Context, from source) error {
-	err := o.enter(ctx, localvolume.Installing, func(tx *store.Tx) (err error) {
-		o.installs, err = replacement.BeginInstall(tx, o.ID, from.note)
-		return err
-	})
-	if err != nil {
+func (o *operation) install(ctx context.Context) error {
+	if err := o.enter(ctx, localvolume.Installing, o.from.note); err != nil {
 		return err
 	}
-	if err := from.install(ctx); err != nil {
+	if err := o.from.install(ctx); err != nil {
 		return err
 	}
 	for _, r := range o.Records {
@@ -285,38 +288,28 @@ func (o *operation) commit(ctx context.Context) error {
 		if err := replacement.Commit(tx, o.ID, o.result, time.Now()); err != nil {
 			return err
 		}
-		if o.Kind != localvolume.RestoreMove {
-			return nil
+		if staged, ok := o.Source.(records.FromStaging); ok && o.Kind == localvolume.RestoreMove {
+			return o.Services.RestoreServices(tx, staged.Handover)
 		}
-		return o.Services.RestoreServices(tx, o.Handover)
+		return nil
 	})
 	if err != nil {
 		return err
 	}
-	switch {
-	case o.IsFailover():
-		o.log.Warn("a standby has taken over, and is now the current data",
-			append(o.attributes(), "dataTime", o.result.Time, "cause", cmp.Or(o.Cause, "lost home"))...)
-	case o.Kind == localvolume.PlainMove:
-		o.log.Info("volume has moved", o.attributes()...)
-		o.auditMove()
-	default:
-		o.log.Info("volume "+o.Kind.String()+" has ended", o.attributes()...)
+	if o.Kind == localvolume.FailoverMove {
+		o.log.Warn("a standby has taken over, and is now the current data", "dataTime", o.result.Time)
+		return nil
+	}
+	o.log.Info("volume " + o.Kind.String() + " has ended")
+	for _, r := range o.Records {
+		if r.Move.Automatic { // it gets an entry like that of the request with the same effect
+			o.audit.Write(audit.Entry{
+				Time: time.Now(), User: "swarm", Method: http.MethodPost, Path: "/skep/volumes/" + r.Name + "/move",
+				Outcome: audit.OK, Object: "volume", Name: r.Name, Target: r.Move.To.String(),
+			})
+		}
 	}
 	return nil
-}
-
-// auditMove writes entries like those of the request with the same effect, if there was no request.
-func (o *operation) auditMove() {
-	if !o.Automatic {
-		return
-	}
-	for _, name := range o.Names() {
-		o.audit.Write(audit.Entry{
-			Time: time.Now(), User: "swarm", Method: http.MethodPost, Path: "/skep/volumes/" + name + "/move",
-			Outcome: audit.OK, Object: "volume", Name: name, Target: o.To.String(),
-		})
-	}
 }
 
 // fail undoes the operation, or stores why it cannot finish. It reports whether the operation has ended.
@@ -329,24 +322,13 @@ func (o *operation) fail(ctx context.Context, failure error) (hasEnded bool, _ e
 	if err != nil {
 		return false, err
 	}
-	attributes := append(o.attributes(), "err", failure)
 	switch {
 	case before == nil: // it was canceled, or has been undone already
-	case o.Kind == localvolume.PlainMove:
-		o.log.Warn("volume move has failed; the data stays on its node", attributes...)
-	case hasEnded: // its request, or its lease, has the reason
-		o.log.Warn("volume "+o.Kind.String()+" has failed", attributes...)
-	case before.Handover.Error == "":
-		o.log.Warn("volume "+o.Kind.String()+" cannot finish; retrying", attributes...)
+	case hasEnded: // the store has the reason
+		o.log.Warn("volume "+o.Kind.String()+" has failed", "err", failure)
+	case !o.hasFailed:
+		o.log.Warn("volume "+o.Kind.String()+" cannot finish; retrying", "err", failure)
 	}
+	o.hasFailed = true
 	return hasEnded, nil
-}
-
-// attributes describes the operation for the log.
-func (o *operation) attributes() []any {
-	all := []any{"volumes", strings.Join(o.Names(), ",")}
-	if o.Handover != nil {
-		return append(all, "stacks", strings.Join(o.Handover.Stacks, ","))
-	}
-	return append(all, "from", o.Home().String(), "to", o.To.String())
 }

@@ -32,20 +32,21 @@ const (
 // a new leader simply copies again.
 type passSource struct {
 	*operation
+	records.FromHome
 	attempt   string       // identifies the staged data; empty before the copy
 	continues bool         // the target has the data of a live pass
 	copied    atomic.Int64 // bytes, in all passes
 }
 
 // provideImages gets the images of a move's followers to the target, and reports whether any task uses the data.
-func (o *operation) provideImages(ctx context.Context) (isInUse bool, _ error) {
+func (o *operation) provideImages(ctx context.Context, first *localvolume.Record) (isInUse bool, _ error) {
 	view := o.Store.View()
 	running := slices.DeleteFunc(replacement.Awaited(view, o.Operation), func(t *swarmv1.Task) bool { return !tasks.Wanted(t) })
-	group := datagroup.GroupOf(stackdata.Read(view), o.Records[0])
-	for _, s := range group.To(view.Nodes.Get(o.To.ID), o.Automatic).Followers {
+	group := datagroup.GroupOf(stackdata.Read(view), first)
+	for _, s := range group.To(view.Nodes.Get(first.Move.To.ID), first.Move.Automatic).Followers {
 		// A service that does not run may have no image anywhere, which must not hold the others back.
 		runs := slices.ContainsFunc(running, func(t *swarmv1.Task) bool { return t.GetServiceId() == s.GetId() })
-		if err := o.Engines.ProvideImage(ctx, o.To.ID, s); err != nil && runs {
+		if err := o.Engines.ProvideImage(ctx, first.Move.To.ID, s); err != nil && runs {
 			return true, err
 		}
 	}
@@ -53,7 +54,7 @@ func (o *operation) provideImages(ctx context.Context) (isInUse bool, _ error) {
 }
 
 func (p *passSource) stage(ctx context.Context) error {
-	isInUse, err := p.provideImages(ctx)
+	isInUse, err := p.provideImages(ctx, p.First)
 	if err != nil {
 		return err
 	}
@@ -81,8 +82,9 @@ func (p *passSource) stage(ctx context.Context) error {
 	return err
 }
 
-func (p *passSource) storeProgress(tx *store.Tx, phase localvolume.MovePhase) error {
-	return replacement.Progress(tx, p.ID, phase, p.copied.Load(), p.report.Size)
+func (p *passSource) noteProgress(r *localvolume.Record) {
+	r.Move.Copied = p.copied.Load()
+	r.Move.Size = p.report.Size
 }
 
 // reportProgress stores the progress until stop is called. The phase must not change meanwhile.
@@ -92,7 +94,10 @@ func (p *passSource) reportProgress(ctx context.Context) (stop func()) {
 	reporting.Go(func() {
 		for backoff.Sleep(ctx, progressInterval) == nil {
 			// Progress is only for display. The step after the copy finds out if writes fail.
-			_ = p.Store.Update(ctx, func(tx *store.Tx) error { return p.storeProgress(tx, p.Phase) })
+			_ = p.Store.Update(ctx, func(tx *store.Tx) error {
+				_, err := replacement.Enter(tx, p.ID, p.Phase, p.noteProgress)
+				return err
+			})
 		}
 	})
 	return func() {
@@ -104,15 +109,15 @@ func (p *passSource) reportProgress(ctx context.Context) (stop func()) {
 func (p *passSource) copyPass(ctx context.Context, name string, isLive bool) error {
 	pass := localvolume.Pass{Attempt: p.attempt, Live: isLive, Continues: p.continues}
 	there := records.Get(p.Store.View(), name).CopyOn(p.To.ID)
-	if there != nil && there.Origin == localvolume.Moved && !p.Replace {
+	if there != nil && there.Origin == localvolume.Moved && !p.First.Move.Replace {
 		pass.Expendable = there.LastChange
 	}
 	before := p.copied.Load()
-	return p.Engines.Copy(ctx, name, p.Home().ID, p.To.ID, pass, func(n int64) { p.copied.Store(before + n) })
+	return p.Engines.Copy(ctx, name, p.Home.ID, p.To.ID, pass, func(n int64) { p.copied.Store(before + n) })
 }
 
 func (p *passSource) complete(ctx context.Context, stopDeadline time.Time) error {
-	err := p.enter(ctx, localvolume.Copying, func(tx *store.Tx) error { return p.storeProgress(tx, localvolume.Copying) })
+	err := p.enter(ctx, localvolume.Copying, p.noteProgress)
 	if err != nil {
 		return err
 	}
@@ -123,7 +128,7 @@ func (p *passSource) complete(ctx context.Context, stopDeadline time.Time) error
 			return err
 		}
 		if slices.Contains(p.Outermost(), r) {
-			if err := p.whenStopped(ctx, stopDeadline, p.Home(), func() error { return p.copyPass(ctx, r.Name, false) }); err != nil {
+			if err := p.whenStopped(ctx, stopDeadline, p.Home, func() error { return p.copyPass(ctx, r.Name, false) }); err != nil {
 				return err
 			}
 		}
@@ -139,6 +144,7 @@ func (p *passSource) complete(ctx context.Context, stopDeadline time.Time) error
 
 // note makes the target count as having an older copy.
 func (p *passSource) note(r *localvolume.Record) {
+	r.Move.Copied = r.Move.Size
 	r.AddCopy(localvolume.Copy{Node: p.To, Origin: localvolume.Moved, Since: time.Now(), Requested: true, Attempt: p.attempt})
 }
 
@@ -170,25 +176,25 @@ func (p *passSource) checkArrival(ctx context.Context, name string) error {
 	if !hasArrivedEmpty {
 		return nil
 	}
-	isEmpty, err := p.Engines.IsEmpty(ctx, p.Home().ID, name)
+	isEmpty, err := p.Engines.IsEmpty(ctx, p.Home.ID, name)
 	if err != nil {
 		return err
 	}
 	if !isEmpty {
-		return fmt.Errorf("volume %s on %s has changed during the copy", name, p.Home())
+		return fmt.Errorf("volume %s on %s has changed during the copy", name, p.Home)
 	}
 	return nil
 }
 
 // discard has nothing to do after a success: the last pass and the installation use up what is staged.
 func (p *passSource) discard(ctx context.Context) {
-	if p.attempt == "" || records.GetOrNew(p.Store.View(), p.Records[0].Name).Node.ID == p.To.ID {
+	if p.attempt == "" || records.GetOrNew(p.Store.View(), p.First.Name).Node.ID == p.To.ID {
 		return
 	}
-	for _, node := range []string{p.To.ID, p.Home().ID} {
+	for _, node := range []string{p.To.ID, p.Home.ID} {
 		for _, name := range p.Names() {
 			if err := p.Engines.Discard(ctx, node, name, p.attempt); err != nil {
-				p.log.Debug("staged data of a move was not removed", append(p.attributes(), "err", err)...)
+				p.log.Debug("staged data of a move was not removed", "err", err)
 			}
 		}
 	}

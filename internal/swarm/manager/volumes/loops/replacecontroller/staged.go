@@ -3,6 +3,7 @@ package replacecontroller
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/skep/skep/internal/swarm/manager/store"
@@ -12,12 +13,26 @@ import (
 
 // stagedSource installs what the request of an import or a restore has staged on the targets. That data outlasts a restart of
 // its node, and its installation can be repeated, so any leader can finish it.
-type stagedSource struct{ *operation }
+type stagedSource struct {
+	*operation
+	handover *localvolume.Handover
+}
+
+// partsOf returns what the node of a load replaces.
+func (s stagedSource) partsOf(l localvolume.Load) (parts []localvolume.Part) {
+	for _, r := range s.Outermost() {
+		if slices.Contains(l.Names, r.Name) {
+			setsAside := s.Kind == localvolume.RestoreMove || r.KnowsDataOn(l.Node.ID)
+			parts = append(parts, localvolume.Part{Name: r.Name, From: r.Name, SetsAside: setsAside})
+		}
+	}
+	return parts
+}
 
 // stage only confirms that the nodes have the data.
 func (s stagedSource) stage(ctx context.Context) error {
-	for _, l := range s.Handover.Loads {
-		if err := s.Engines.CheckImport(ctx, l.Node.ID, s.ID, s.PartsOf(l), true); err != nil {
+	for _, l := range s.handover.Loads {
+		if err := s.Engines.CheckImport(ctx, l.Node.ID, s.ID, s.partsOf(l), true); err != nil {
 			return err
 		}
 	}
@@ -29,21 +44,21 @@ func (s stagedSource) complete(ctx context.Context, stopDeadline time.Time) erro
 	if !s.MayUndo() {
 		return nil
 	}
-	for _, l := range s.Handover.Loads {
-		check := func() error { return s.Engines.CheckImport(ctx, l.Node.ID, s.ID, s.PartsOf(l), false) }
+	for _, l := range s.handover.Loads {
+		check := func() error { return s.Engines.CheckImport(ctx, l.Node.ID, s.ID, s.partsOf(l), false) }
 		if err := s.whenStopped(ctx, stopDeadline, l.Node, check); err != nil {
 			return err
 		}
 	}
-	return s.Services.CheckRestore(ctx, s.Handover)
+	return s.Services.CheckRestore(ctx, s.handover)
 }
 
 // note has nothing to enter: a repeated installation reports the same older copies.
 func (stagedSource) note(*localvolume.Record) {}
 
 func (s stagedSource) install(ctx context.Context) error {
-	for _, l := range s.Handover.Loads {
-		older, err := s.Engines.CommitImport(ctx, l.Node.ID, s.ID, s.PartsOf(l))
+	for _, l := range s.handover.Loads {
+		older, err := s.Engines.CommitImport(ctx, l.Node.ID, s.ID, s.partsOf(l))
 		if err != nil {
 			return err
 		}
@@ -58,9 +73,9 @@ func (s stagedSource) install(ctx context.Context) error {
 }
 
 func (s stagedSource) discard(ctx context.Context) {
-	for _, l := range s.Handover.Loads {
-		if err := s.Engines.DiscardImport(ctx, l.Node.ID, s.ID, s.PartsOf(l)); err != nil {
-			s.log.Debug("staged data was not removed", append(s.attributes(), "err", err)...)
+	for _, l := range s.handover.Loads {
+		if err := s.Engines.DiscardImport(ctx, l.Node.ID, s.ID, s.partsOf(l)); err != nil {
+			s.log.Debug("staged data was not removed", "err", err)
 		}
 	}
 }

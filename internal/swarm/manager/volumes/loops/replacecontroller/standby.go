@@ -29,24 +29,26 @@ const minLastRound = 30 * time.Second
 // from a lost home takes it as it is. The standby controller makes no rounds meanwhile.
 type standbySource struct {
 	*operation
+	records.FromStandby
+	move *localvolume.Move
 	// lastRound is the time of the round after the stop. It is zero if a failover has made none.
 	lastRound time.Time
 }
 
 // standby returns the stored standby, with all of its volumes.
 func (s *standbySource) standby() (*localvolume.Standby, error) {
-	stored := records.StandbyOf(s.Store.View(), s.Records[0].Name)
-	if stored == nil || stored.ID != s.Standby {
+	stored := records.StandbyOf(s.Store.View(), s.First.Name)
+	if stored == nil || stored.ID != s.StandbyID {
 		return nil, errors.New("its standby has changed")
 	}
 	return stored, nil
 }
 
 func (s *standbySource) stage(ctx context.Context) error {
-	if s.IsFailover() {
+	if s.move.IsFailover() {
 		return s.provideWriters(ctx)
 	}
-	if _, err := s.provideImages(ctx); err != nil {
+	if _, err := s.provideImages(ctx, s.First); err != nil {
 		return err
 	}
 	// This round only shortens the last one. That one may succeed where a freeze would take too long.
@@ -59,7 +61,7 @@ func (s *standbySource) stage(ctx context.Context) error {
 // provideWriters returns an error if a service that has been writing could not start at the standby. An automatic failover
 // would then give up writes for nothing.
 func (s *standbySource) provideWriters(ctx context.Context) error {
-	if !s.Automatic {
+	if !s.move.Automatic {
 		return nil
 	}
 	users := records.Users(s.Store.View())
@@ -78,10 +80,10 @@ func (s *standbySource) provideWriters(ctx context.Context) error {
 
 func (s *standbySource) complete(ctx context.Context, stopDeadline time.Time) error {
 	switch {
-	case !s.IsFailover():
+	case !s.move.IsFailover():
 		return s.renewStopped(ctx, stopDeadline)
-	case s.Cause == localvolume.NoEngine: // a round would wait for that engine too
-	case s.StopsHome() && s.Engines.Inventories()[s.Home().ID].Answers:
+	case s.move.Cause == localvolume.NoEngine: // a round would wait for that engine too
+	case s.move.StopsHome() && s.Engines.Inventories()[s.Home.ID].Answers:
 		s.tryLastRound(ctx, stopDeadline)
 	}
 	return ctx.Err()
@@ -98,20 +100,20 @@ func (s *standbySource) tryLastRound(ctx context.Context, stopDeadline time.Time
 	defer cancel()
 	view := s.Store.View()
 	isInDoubt := func(r *localvolume.Record) bool {
-		return r.State != localvolume.Placed || r.Node.ID != s.Home().ID || len(records.Occupants(view, r.Node.ID, r.Name)) > 0
+		return r.State != localvolume.Placed || r.Node.ID != s.Home.ID || len(records.Occupants(view, r.Node.ID, r.Name)) > 0
 	}
-	if s.Cause != localvolume.BrokenDisk && !slices.ContainsFunc(s.Records, isInDoubt) && s.renewStopped(ctx, stopDeadline) == nil {
+	if s.move.Cause != localvolume.BrokenDisk && !slices.ContainsFunc(s.Records, isInDoubt) && s.renewStopped(ctx, stopDeadline) == nil {
 		s.result.IsLossless = true
 		return
 	}
 	if _, err := s.renew(ctx); err != nil {
-		s.log.Warn("the last sync before a failover has failed; going on with the one before", append(s.attributes(), "err", err)...)
+		s.log.Warn("the last sync before a failover has failed; going on with the one before", "err", err)
 	}
 }
 
 // renewStopped makes a round once the containers at the home have stopped.
 func (s *standbySource) renewStopped(ctx context.Context, stopDeadline time.Time) error {
-	return s.whenStopped(ctx, stopDeadline, s.Home(), func() (err error) {
+	return s.whenStopped(ctx, stopDeadline, s.Home, func() (err error) {
 		for _, r := range s.Records { // before the round, so that no later write can count as copied
 			s.result.Left[r.Name], err = s.CheckSource(ctx, s.Operation, r, 0)
 			if err != nil {
@@ -131,8 +133,8 @@ func (s *standbySource) renew(ctx context.Context, stopped ...string) (time.Time
 	}
 	for attempt := 1; ; attempt++ {
 		round.Time = time.Now()
-		round.Release = releaseOf(s.Store.View(), s.Records[0].Name)
-		_, err := s.Engines.RenewStandby(ctx, round, s.Home().ID, stopped...)
+		round.Release = releaseOf(s.Store.View(), s.First.Name)
+		_, err := s.Engines.RenewStandby(ctx, round, s.Home.ID, stopped...)
 		if err == nil {
 			break
 		}
@@ -167,7 +169,7 @@ func (s *standbySource) formerOf(r *localvolume.Record) localvolume.Former {
 	switch c := r.CopyOn(s.To.ID); {
 	case c == nil:
 		return localvolume.Former{}
-	case c.Origin == localvolume.Moved && (!s.IsFailover() || s.result.IsLossless):
+	case c.Origin == localvolume.Moved && (!s.move.IsFailover() || s.result.IsLossless):
 		return localvolume.Former{Expendable: c.LastChange}
 	default:
 		return localvolume.Former{Since: c.Since}
@@ -207,7 +209,7 @@ func (s *standbySource) install(ctx context.Context) error {
 	}
 	s.result.Time = installed.Time
 	maps.Copy(s.result.Older, installed.Older)
-	if (!s.IsFailover() || s.result.IsLossless) && !installed.Time.Equal(s.lastRound) {
+	if (!s.move.IsFailover() || s.result.IsLossless) && !installed.Time.Equal(s.lastRound) {
 		return &localvolume.TargetError{Err: errors.New("the standby lacks the last sync")}
 	}
 	return nil

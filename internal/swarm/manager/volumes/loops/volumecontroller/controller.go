@@ -251,7 +251,14 @@ func (ch change) write(tx *store.Tx) error {
 	if ch.next == nil {
 		return records.Delete(tx, ch.name)
 	}
-	return records.Replace(tx, ch.old, ch.next)
+	// If the data has a new token at the same home, its standbys stay valid.
+	isSameHome := ch.old != nil && ch.old.Node.ID == ch.next.Node.ID
+	if isSameHome && ch.next.Token != "" && ch.next.Token != ch.old.Token {
+		if err := records.RetokenStandbys(tx, ch.old, ch.next.Token); err != nil {
+			return err
+		}
+	}
+	return records.Put(tx, ch.next)
 }
 
 // report logs a change that users must be able to trace.
