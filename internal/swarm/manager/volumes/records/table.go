@@ -87,21 +87,15 @@ func Delete(tx *store.Tx, name string) error {
 }
 
 // listJSON returns the values that PutJSON has stored for a kind.
-func listJSON[T any](v *store.View, kind string) (all []*T) {
-	for r := range v.Resources.ByKind(kind) {
-		if value := new(T); json.Unmarshal(r.GetPayload().GetValue(), value) == nil {
-			all = append(all, value)
-		}
-	}
-	return all
-}
+func listJSON[T any](v *store.View, kind string) []*T { return listJSONWith[T](v, kind, "") }
 
-// listJSONWith is listJSON for the values that have a certain string somewhere. It does not decode the others.
+// listJSONWith is listJSON for the values that have a certain string somewhere, unless that is empty. It does not decode the others.
 func listJSONWith[T any](v *store.View, kind, text string) (all []*T) {
 	encoded, _ := json.Marshal(text) // it cannot fail
 	for r := range v.Resources.ByKind(kind) {
 		payload := r.GetPayload().GetValue()
-		if value := new(T); bytes.Contains(payload, encoded) && json.Unmarshal(payload, value) == nil {
+		matches := text == "" || bytes.Contains(payload, encoded)
+		if value := new(T); matches && json.Unmarshal(payload, value) == nil {
 			all = append(all, value)
 		}
 	}

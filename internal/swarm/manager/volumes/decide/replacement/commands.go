@@ -100,10 +100,7 @@ func Removed(tx *store.Tx, volume string, nodeIDs []string, everywhere bool) (en
 	unplaced := r.State == localvolume.GivenUp || r.State == localvolume.Ambiguous
 	left := r.Mountable()
 	if unplaced && len(left) == 0 {
-		if err := records.ForgetAnonymous(tx, r); err != nil {
-			return false, err
-		}
-		return true, records.Delete(tx, volume)
+		return true, deleteRecord(tx, r)
 	}
 	if r.State == localvolume.Ambiguous && len(left) == 1 && left[0].Origin == localvolume.Found {
 		r.Place(left[0].Node, true)
@@ -112,9 +109,21 @@ func Removed(tx *store.Tx, volume string, nodeIDs []string, everywhere bool) (en
 	return false, records.Put(tx, r)
 }
 
+// deleteRecord removes a record, and takes the volume away from its replica if it is an anonymous one.
+func deleteRecord(tx *store.Tx, r *localvolume.Record) error {
+	if s := tx.Services.ByName(r.Owner); slices.ContainsFunc(s.GetAnonymousVolumes(), records.HasName(r.Name)) {
+		s = store.Copy(s)
+		s.AnonymousVolumes = slices.DeleteFunc(slices.Clone(s.GetAnonymousVolumes()), records.HasName(r.Name))
+		if err := tx.Update(s); err != nil {
+			return err
+		}
+	}
+	return records.Delete(tx, r.Name)
+}
+
 // Reserve makes a node the home of a directory that its first task will create there.
 func Reserve(tx *store.Tx, name string, n *swarmv1.Node) error {
-	r := cmp.Or(records.Get(tx.View, name), &localvolume.Record{Name: name, State: localvolume.New})
+	r := records.GetOrNew(tx.View, name)
 	switch {
 	case r.Node.ID == n.GetId():
 		return nil

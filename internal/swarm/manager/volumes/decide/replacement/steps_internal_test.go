@@ -40,8 +40,10 @@ func newFixture(t *testing.T) *fixture {
 		})
 	}
 	web := &swarmv1.Annotations{Name: "shop_web", Labels: map[string]string{swarmv1.LabelStack: "shop"}}
+	task := &swarmv1.TaskSpec{Runtime: &swarmv1.TaskSpec_Container{Container: &swarmv1.ContainerSpec{Image: "web"}}}
+	spec := &swarmv1.ServiceSpec{Annotations: web, Task: task}
 	f.do(func(tx *store.Tx) error {
-		return tx.Create(&swarmv1.Service{Id: "web", Spec: &swarmv1.ServiceSpec{Annotations: web}})
+		return tx.Create(&swarmv1.Service{Id: "web", Spec: spec})
 	})
 	f.do(func(tx *store.Tx) error {
 		return records.Put(tx, &localvolume.Record{

@@ -59,20 +59,20 @@ type stage struct {
 	length, formerLength time.Duration
 	// isEnding is set for a held lease that must end if its home is alive.
 	isEnding bool
-	// hasBrokenDisk is set for a held lease whose home cannot write to the data.
-	hasBrokenDisk bool
-	// isStalled is set for an expired lease whose home is up, but cannot serve without its engine.
-	isStalled bool
+	// cause is that of the failover which is due: for a held lease whose home cannot write to the data, or for an expired one.
+	cause localvolume.FailoverCause
 }
 
 func stageOf(v *store.View, l *localvolume.Lease) stage {
-	isEnding := l.State == localvolume.Held && failover.CheckLeaseRenewal(v, l) != nil
-	hasBrokenDisk := l.State == localvolume.Held && extension.HasBrokenDisk(v.Nodes.Get(l.Home.ID).GetDescription(), l.ID)
-	isStalled := l.State == localvolume.Expired && failover.IsStalled(v, l)
-	return stage{
-		leaseID: l.ID, state: l.State, length: l.Length, formerLength: l.FormerLength, isEnding: isEnding, hasBrokenDisk: hasBrokenDisk,
-		isStalled: isStalled,
+	at := stage{leaseID: l.ID, state: l.State, length: l.Length, formerLength: l.FormerLength}
+	at.isEnding = l.State == localvolume.Held && failover.CheckLeaseRenewal(v, l) != nil
+	switch {
+	case l.State == localvolume.Held && extension.HasBrokenDisk(v.Nodes.Get(l.Home.ID).GetDescription(), l.ID):
+		at.cause = localvolume.BrokenDisk
+	case l.State == localvolume.Expired && failover.IsStalled(v, l):
+		at.cause = localvolume.NoEngine
 	}
+	return at
 }
 
 // Run works until ctx is done, and then returns nil. It returns an error if a write to the store fails.
@@ -167,24 +167,8 @@ func applyPlan(tx *store.Tx, planner failover.Planner) error {
 
 // advance does what the stage of a lease asks for, until that has succeeded or ctx is done.
 func (c Controller) advance(ctx context.Context, at stage, l *localvolume.Lease) {
-	step := map[localvolume.LeaseState]func(context.Context, *localvolume.Lease) error{
-		localvolume.Offered: c.confirm, localvolume.Held: c.notifyWitness,
-		localvolume.Revoked: c.expire, localvolume.Expired: c.failOverFor(localvolume.HomeLost),
-	}[at.state]
-	if at.state == localvolume.Held && at.formerLength > 0 {
-		step = c.confirm
-	}
-	if at.hasBrokenDisk {
-		step = c.failOverFor(localvolume.BrokenDisk)
-	}
-	if at.isStalled {
-		step = c.failOverFor(localvolume.NoEngine)
-	}
-	if at.isEnding {
-		step = c.end
-	}
-	for rest := (backoff.Backoff{Min: planInterval, Max: maxRest}); step != nil && ctx.Err() == nil; {
-		err := step(ctx, l)
+	for rest := (backoff.Backoff{Min: planInterval, Max: maxRest}); ctx.Err() == nil; {
+		err := c.step(ctx, at, l)
 		if err == nil {
 			return
 		}
@@ -192,6 +176,23 @@ func (c Controller) advance(ctx context.Context, at stage, l *localvolume.Lease)
 		_ = c.change(ctx, l, func(stored *localvolume.Lease) { stored.Error = fmt.Sprintf("%.*s", maxReason, err) })
 		_ = rest.Wait(ctx)
 	}
+}
+
+// step makes one attempt at what the stage of a lease asks for.
+func (c Controller) step(ctx context.Context, at stage, l *localvolume.Lease) error {
+	switch {
+	case at.isEnding:
+		return c.end(ctx, l)
+	case at.state == localvolume.Expired, at.cause == localvolume.BrokenDisk:
+		return c.failOver(ctx, l, at.cause)
+	case at.state == localvolume.Offered, at.state == localvolume.Held && at.formerLength > 0:
+		return c.confirm(ctx, l)
+	case at.state == localvolume.Held:
+		return c.notifyWitness(ctx, l)
+	case at.state == localvolume.Revoked:
+		return c.expire(ctx, l)
+	}
+	return nil
 }
 
 // confirm lets both nodes read a new lease, or a new length. Each fence of the home then has that length.
@@ -270,11 +271,6 @@ func (c Controller) leaveUnsteadyHome(ctx context.Context, l *localvolume.Lease,
 	if err := c.failOver(ctx, l, localvolume.UnsteadyNetwork); err != nil && ctx.Err() == nil {
 		c.Logger.Warn("a home keeps losing its network, and its standby cannot take over", "home", l.Home.String(), "err", err)
 	}
-}
-
-// failOverFor returns failOver as the step of a stage.
-func (c Controller) failOverFor(cause localvolume.FailoverCause) func(context.Context, *localvolume.Lease) error {
-	return func(ctx context.Context, l *localvolume.Lease) error { return c.failOver(ctx, l, cause) }
 }
 
 // failOver starts the failover of a lease, and waits for its end.

@@ -81,7 +81,7 @@ func (c *Controller) newOperation(op *records.Operation) *operation {
 		o.log = o.log.With("from", from.Home.String(), "to", from.To.String())
 	case records.FromStandby:
 		o.from = &standbySource{operation: o, FromStandby: from, move: from.First.Move}
-		o.log = o.log.With("from", from.Home.String(), "to", from.To.String())
+		o.log = o.log.With("from", from.Home.String(), "to", from.To.String(), "cause", from.First.Move.Cause)
 	case records.FromStaging:
 		o.from = stagedSource{operation: o, handover: from.Handover}
 		o.log = o.log.With("stacks", strings.Join(from.Stacks, ","))
