@@ -152,7 +152,11 @@ func describeItem(item volumestatus.DataItem) string {
 	if item.Kind == volumestatus.StandbyItem {
 		return words.Printable(fmt.Sprintf("standby of %s on %s", item.Volume, item.Node))
 	}
-	return words.Printable(fmt.Sprintf("%s %s on %s", item.Kind, item.Place, item.Node))
+	text := fmt.Sprintf("%s %s on %s", item.Kind, item.Place, item.Node)
+	if item.HasLostWrites {
+		text += ", which " + volumestatus.LostWrites
+	}
+	return words.Printable(text)
 }
 
 // showPlan prints what the command would remove, and asks.

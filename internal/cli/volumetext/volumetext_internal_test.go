@@ -93,3 +93,15 @@ func TestForecastLines_haveEachAnswerOfAStackOnce(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestPrintList_namesTheLostWritesAlsoUnderAnotherName(t *testing.T) {
+	lost := &volumestatus.Copy{Place: "db.older", Origin: localvolume.Abandoned, HasLostWrites: true}
+	v := volumestatus.Volume{Name: "db", State: localvolume.Placed, Copies: []*volumestatus.Copy{lost}, Renamed: []*volumestatus.Copy{lost}}
+	var out strings.Builder
+	if err := PrintList(&out, []volumestatus.Volume{v}, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	if strings.Count(out.String(), volumestatus.LostWrites) != 2 {
+		t.Errorf("the list is:\n%s", &out)
+	}
+}

@@ -172,7 +172,8 @@ func (in *survey) copiesOf(name string) (items []volumestatus.DataItem) {
 		add(current, r.Node)
 	}
 	for _, c := range r.Copies {
-		add(volumestatus.DataItem{Place: cmp.Or(c.Place, name), Kind: volumestatus.OlderItem}, c.Node)
+		hasLostWrites := records.HasLostWrites(in.view, r, &c)
+		add(volumestatus.DataItem{Place: cmp.Or(c.Place, name), Kind: volumestatus.OlderItem, HasLostWrites: hasLostWrites}, c.Node)
 	}
 	for _, v := range in.volumes {
 		if v.Name == name {

@@ -28,6 +28,8 @@ type DataItem struct {
 	Node          Node
 	// IsUntracked is set for a volume that is not the current copy of a record, such as one of a global service.
 	IsUntracked bool `json:",omitempty"`
+	// HasLostWrites is that of Copy.
+	HasLostWrites bool `json:",omitempty"`
 	// Stays says why the copy is not deleted. It may be empty.
 	Stays string `json:",omitempty"`
 }
