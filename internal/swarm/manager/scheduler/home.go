@@ -107,16 +107,28 @@ func (r *round) setWith(volume string) *datagroup.Set {
 	return new(datagroup.Set)
 }
 
-// reserveForNewData reserves the node that should get the new data of the task of g. It returns one placement or none. Data that
-// neither a stack nor another service needs gets none, and goes with its task.
+// goesWithTask reports whether a set follows the task of g to the node that ranks best for that task. That is so if no stack and no
+// other service needs it, and if each of several replicas has its own: those must spread.
+func goesWithTask(set *datagroup.Set, g *group) bool {
+	hasCommonData := slices.ContainsFunc(set.Users, func(u *records.User) bool {
+		return u.Service.GetId() == g.key.service && (!u.Mount.PerSlot || localvolume.HasOneReplica(u.Service))
+	})
+	return newRequest(set).stack == "" && (!hasCommonData || !isShared(set, g))
+}
+
+// isShared reports whether another service than that of g follows a set.
+func isShared(set *datagroup.Set, g *group) bool {
+	return slices.ContainsFunc(set.Users, func(u *records.User) bool { return u.Service.GetId() != g.key.service })
+}
+
+// reserveForNewData reserves the node that should get the new data of the task of g. It returns one placement or none.
 func (cs *clusterState) reserveForNewData(r *round, g *group) []nodeset.Placement {
 	set := r.setWith(g.site.NewData)
-	isShared := slices.ContainsFunc(set.Users, func(u *records.User) bool { return u.Service.GetId() != g.key.service })
-	if !isShared && newRequest(set).stack == "" {
+	if goesWithTask(set, g) {
 		return nil
 	}
 	home := cs.homePlanOf(r).homes[g.site.NewData]
-	if places := cs.reserveAllowed(r, g, []string{home}, g.site.Allows); len(places) > 0 || !isShared {
+	if places := cs.reserveAllowed(r, g, []string{home}, g.site.Allows); len(places) > 0 || !isShared(set, g) {
 		return places
 	}
 	return cs.reserveBest(r, g, set, g.site.Allows)

@@ -95,8 +95,10 @@ func (cs *clusterState) reserveTarget(r *round, g *group, targets []string) (pla
 	isToJoin := site.Apart != nil && tasksite.MayUse(r.view, g.first(), site.Node)
 	allows := func(id string) bool { return slices.Contains(targets, id) && (!isToJoin || id == site.Apart.Node.ID) }
 	cs.withoutPredecessor(g, func() {
-		places = cs.reserveBest(r, g, r.setWith(site.Record.Name), allows)
-		if len(places) == 0 { // the best one keeps its room for failovers
+		if set := r.setWith(site.Record.Name); !goesWithTask(set, g) {
+			places = cs.reserveBest(r, g, set, allows)
+		}
+		if len(places) == 0 {
 			places = cs.reserveAllowed(r, g, targets, allows)
 		}
 	})

@@ -164,3 +164,13 @@ func TestDrain_keepsAReplicaThatWaitsForADatabaseOnAnotherNode(t *testing.T) {
 		s.wantOnFirstNode()
 	})
 }
+
+func TestDrain_keepsReplicasWithTheirOwnDataApart(t *testing.T) {
+	inSwarm(t, func(s *swarm) {
+		s.deploy("etcd", mounting("data{{.Task.Slot}}"), replicas(3), labeled(swarmv1.LabelStack, "shop"))
+		before := s.nodesOf("etcd")
+		s.join("n4", "n4")
+		s.setAvailability(before[0], swarmv1.NodeSpec_DRAIN)
+		s.wantRunning("etcd", "n4", before[1], before[2])
+	})
+}
