@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
@@ -23,7 +24,7 @@ const (
 
 func hasListener(t *swarmv1.Task) bool {
 	does := behaviour(t)
-	return does == server || does == slow || does == deaf
+	return does == server || does == slow || does == punctual || does == deaf
 }
 
 // answersAt returns when the container of a task opens its port. The first call is at its start.
@@ -34,6 +35,8 @@ func (e *engine) answersAt(t *swarmv1.Task) time.Time {
 		delay = e.randomDelay(3 * time.Second)
 	case slow:
 		delay = e.randomDelay(100 * time.Second)
+	case punctual:
+		delay, _ = time.ParseDuration(strings.TrimPrefix(imageOf(t.GetSpec()), punctual+":"))
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -41,6 +44,14 @@ func (e *engine) answersAt(t *swarmv1.Task) time.Time {
 		e.opens[t.GetId()] = time.Now().Add(delay)
 	}
 	return e.opens[t.GetId()]
+}
+
+// listens reports whether the container of a task has opened its port, or has none.
+func (e *engine) listens(t *swarmv1.Task) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	opens, isStarted := e.opens[t.GetId()]
+	return !hasListener(t) || isStarted && !opens.After(time.Now())
 }
 
 // awaitPort waits for the port of a started container for as long as the real executor does.

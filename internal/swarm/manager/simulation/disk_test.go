@@ -58,6 +58,8 @@ type disk struct {
 	failsRounds bool
 	// isBroken is set while the probes of this disk fail.
 	isBroken bool
+	// resumed is nil unless the disk with the standbys hangs. It is closed when that ends.
+	resumed chan struct{}
 	// images has the names of the images that are in no registry.
 	images map[string]bool
 }
@@ -146,6 +148,7 @@ func (s *storage) stopFaults() {
 	for _, d := range s.disks {
 		d.full, d.failsRounds = false, false
 		d.isBroken = false
+		d.resume()
 	}
 }
 

@@ -70,7 +70,8 @@
 //
 //  1. No task can serve data that has its home elsewhere, unless a user has failed over without a held lease.
 //  2. No client misses an answer because of an election, a restart of skep or a cut of up to 20 seconds, the loss of the
-//     standby, or the loss of the managers by both nodes. A home that was not replaced goes on with the same tasks.
+//     standby, a hanging disk of the standby or of a manager, or the loss of the managers by both nodes. A home that was not
+//     replaced goes on with the same tasks.
 //  3. A drain or a shutdown loses no write, and interrupts for at most 15 seconds.
 //  4. The leader switches to no copy that lacks more writes than it has announced, that is damaged, or that lacks a volume
 //     to which its tasks have written. It does switch after a power cut of all machines.
@@ -92,6 +93,18 @@
 // answer that calls its obstacle pending may be too gloomy.
 //
 //	make simulate ARGS='-test.run TestForecast -first 1000 -forecast-lives 2000'
+//
+// # Verdicts
+//
+// In these lives, stacks may lack data, have only jobs or a global service, share a volume, or never become ready. Users stop,
+// start and scale their services, break them, save, test and restore snapshots, move data and fail over. After each command, the
+// status, the doctor, the plan, the list of volumes and the metrics must agree with the verdict. Then the log of a manager or the
+// disk of a standby may hang for two minutes, and a machine is switched off, with the checks of a forecast.
+//
+// Only a task that is ready and has the current data counts as serving. A stack whose verdict is good leaves no data of an idle
+// service on the lost machine.
+//
+//	make simulate ARGS='-test.run TestVerdict -first 1000 -verdict-lives 500'
 //
 // # Invariants
 //

@@ -1,12 +1,9 @@
 package simulation
 
 import (
-	"cmp"
 	"context"
 	"flag"
-	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -24,7 +21,6 @@ import (
 	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
-	"github.com/skep/skep/internal/testing/longtest"
 	"github.com/skep/skep/internal/testing/repeatable"
 )
 
@@ -51,35 +47,13 @@ func TestFailover_keepsItsRules(t *testing.T) {
 	if testing.Short() {
 		t.Skip("left out with -short")
 	}
-	first := cmp.Or(*firstSeed, longtest.Seed())
-	count := uint64(70)
-	if longtest.Enabled() {
-		count = 5000
+	all := series{name: "failover", chosen: *failoverLives, usual: 70, long: 5000}
+	all.wanted = []string{
+		switched, vouched, reopened, "automatic moves finished", removedLeft, "failovers of volumes without a loss", hungLogs, hungStandbys,
 	}
-	failures := 0
-	counts := map[string]int{}
-	for seed := first; seed < first+cmp.Or(*failoverLives, count) && failures < maxViolations; seed++ {
-		result := simulateFailovers(t, seed, failoverValues()[seed%uint64(len(failoverValues()))], (*failoverSwarm).anyEpisode)
-		for what, n := range result.counts {
-			counts[what] += n
-		}
-		if len(result.breaches) > 0 {
-			failures++
-			path := filepath.Join(os.TempDir(), fmt.Sprintf("skep-simulation-failover-%d.txt", seed))
-			if err := os.WriteFile(path, []byte(result.transcript), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			t.Errorf("-first %d -failover-lives 1: %s\nthe transcript is in %s", seed, result.breaches[0], path)
-		}
-	}
-	for _, what := range slices.Sorted(maps.Keys(counts)) {
-		t.Logf("%7d %s", counts[what], what)
-	}
-	for _, what := range []string{switched, vouched, reopened, "automatic moves finished", removedLeft, "failovers of volumes without a loss"} {
-		if counts[what] == 0 && *failoverLives == 0 {
-			t.Errorf("there were no %s", what)
-		}
-	}
+	all.run(t, func(seed uint64) outcome {
+		return simulateFailovers(t, seed, failoverValues()[seed%uint64(len(failoverValues()))], (*failoverSwarm).anyEpisode)
+	})
 }
 
 func TestFailover_outlastsALostMajorityJustAfterTheHomeHasReturned(t *testing.T) {
@@ -195,9 +169,12 @@ func newFailoverSwarm(seed uint64, maxNodes int, dir func() string) *failoverSwa
 
 func (w *failoverSwarm) oneOf(events ...func()) { pick(w.simulatedSwarm, events...)() }
 
+// count notes that the life has had some situation.
+func (w *failoverSwarm) count(what string) { w.site.locked(func() { w.site.counts[what]++ }) }
+
 func (w *failoverSwarm) anyEpisode() {
 	w.oneOf(w.harmlessFault, w.singleLoss, w.plannedStop, w.badCopy, w.brokenDisk, w.unsteadyHome, w.powerCutOfAll, w.disturbHandover,
-		w.stoppedEngine,
+		w.stoppedEngine, w.hungDisks,
 		w.disturbFailover, w.disturbFailover, w.disturbPlannedStop, w.disturbNewLease, w.disturbDeploy, w.disturbNewLength, w.randomFaults)
 }
 

@@ -174,7 +174,8 @@ func (w *failoverSwarm) anyFault() {
 		func() { w.reboot(w.node()) },
 		func() { w.isolate(w.home); w.isolate(w.witness) },
 		func() { w.setFailover(pick(w.simulatedSwarm, "manual", w.site.failover)) },
-		w.changeLength,
+		w.changeLength, w.hangLog,
+		func() { w.hangStandbys(w.witness) },
 		func() {
 			leader, _ := w.log.leading()
 			w.transcript.logf("%s is cut off from the leader", w.home.id)
@@ -289,7 +290,7 @@ func (w *failoverSwarm) withoutMajority(during func()) {
 	time.Sleep(w.upTo(2 * time.Second))
 	old.stopWhenDeposed()
 	during()
-	next := pick(w.simulatedSwarm, w.managers...)
+	next := w.anyCandidate()
 	w.transcript.logf("%s leads now", next.id)
 	next.lead(w.log)
 }

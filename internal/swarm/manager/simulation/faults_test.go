@@ -69,6 +69,7 @@ func (w *simulatedSwarm) injectFaults(d time.Duration) {
 // stopFaults repairs everything and causes no more faults.
 func (w *simulatedSwarm) stopFaults() {
 	w.transcript.logf("no more faults")
+	w.log.setHanging(nil)
 	w.storage.stopFaults()
 	defer w.storage.checkConnections()
 	w.network.heal()

@@ -5,8 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,10 +15,8 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
 	"github.com/skep/skep/internal/swarm/model/forecast"
-	"github.com/skep/skep/internal/swarm/model/localvolume"
 	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
-	"github.com/skep/skep/internal/testing/longtest"
 )
 
 var forecastLives = flag.Uint64("forecast-lives", 0, "live this many lives that test a forecast, from the seed -first on")
@@ -28,7 +24,7 @@ var forecastLives = flag.Uint64("forecast-lives", 0, "live this many lives that 
 const (
 	// observation is longer than any outage that a forecast announces.
 	observation = 150 * time.Second
-	// maxReadyTime is how long a simulated program may take to become ready. A forecast does not include that.
+	// maxReadyTime is how long the image lasting may take to become ready. That is random, so its last start does not show it.
 	maxReadyTime = 11 * time.Second
 )
 
@@ -36,35 +32,11 @@ func TestForecast_comesTrue(t *testing.T) {
 	if testing.Short() {
 		t.Skip("left out with -short")
 	}
-	first := cmp.Or(*firstSeed, longtest.Seed())
-	count := uint64(60)
-	if longtest.Enabled() {
-		count = 2000
-	}
-	failures := 0
-	counts := map[string]int{}
-	for seed := first; seed < first+cmp.Or(*forecastLives, count) && failures < maxViolations; seed++ {
-		result := simulateWithLeases(t, seed, 5, (*failoverSwarm).testForecast)
-		for what, n := range result.counts {
-			counts[what] += n
-		}
-		if len(result.breaches) > 0 {
-			failures++
-			path := filepath.Join(os.TempDir(), fmt.Sprintf("skep-simulation-forecast-%d.txt", seed))
-			if err := os.WriteFile(path, []byte(result.transcript), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			t.Errorf("-first %d -forecast-lives 1: %s\nthe transcript is in %s", seed, result.breaches[0], path)
-		}
-	}
-	for _, what := range slices.Sorted(maps.Keys(counts)) {
-		t.Logf("%7d %s", counts[what], what)
-	}
+	all := series{name: "forecast", chosen: *forecastLives, usual: 60, long: 2000}
 	for _, what := range []string{"goes-on", "returns", "returns by a failover", "stays-down: placement", "stays-down: no-failover"} {
-		if counts["answers: "+what] == 0 && *forecastLives == 0 {
-			t.Errorf("no answer was %q", what)
-		}
+		all.wanted = append(all.wanted, "answers: "+what)
 	}
+	all.run(t, func(seed uint64) outcome { return simulateWithLeases(t, seed, 5, (*failoverSwarm).testForecast) })
 }
 
 // testForecast deploys some stacks, reads the forecast, and switches a machine off.
@@ -83,17 +55,36 @@ func (w *failoverSwarm) testForecast() {
 		time.Sleep(pick(w.simulatedSwarm, observation, 2*observation))
 	}
 	w.until(time.Minute, tasksInTransition)
-	victim := w.anyVictim()
+	w.checkLossOf(w.anyVictim(), w.verdicts())
+}
 
+// previews returns a scheduler that only answers questions, as the leader has one.
+func (w *failoverSwarm) previews() *scheduler.Scheduler {
 	leader, _ := w.log.leading()
-	previews := scheduler.New(scheduler.Config{Images: leader.engines, Volumes: localvolume.Settings{MoveLimit: moveLimit}})
-	answers := previews.Forecast(w.rules.truth(), time.Now())
-	for _, answer := range answers {
-		w.transcript.logf("forecast: %s %+v", answer.Name, answer.Without(victim.id).Text())
+	return scheduler.New(scheduler.Config{Images: leader.engines, Managers: w.raftMembers, Volumes: volumeSettings()})
+}
+
+func (w *failoverSwarm) verdicts() []*forecast.Stack {
+	return w.previews().Forecast(w.rules.truth(), time.Now())
+}
+
+// verdictOf returns the verdict of a stack, or nil.
+func verdictOf(all []*forecast.Stack, stack string) *forecast.Stack {
+	i := slices.IndexFunc(all, func(v *forecast.Stack) bool { return v.Name == stack })
+	if i < 0 {
+		return nil
 	}
-	for stack, seen := range w.observeLoss(victim) {
-		i := slices.IndexFunc(answers, func(answer *forecast.Stack) bool { return answer.Name == stack })
-		w.compare(stack, answers[i].Without(victim.id), seen)
+	return all[i]
+}
+
+// checkLossOf switches a machine off, and checks that each stack does what its verdict has said.
+func (w *failoverSwarm) checkLossOf(victim *node, verdicts []*forecast.Stack) {
+	for _, v := range verdicts {
+		w.transcript.logf("forecast: %s %s", v.Name, v.Without(victim.id).Text())
+	}
+	seen := w.observeLoss(victim)
+	for _, v := range verdicts {
+		w.compare(v.Name, v.Without(victim.id), seen[v.Name])
 	}
 }
 
@@ -122,12 +113,33 @@ func (w *failoverSwarm) arrangeNodes() {
 	w.site.locked(func() { w.site.refusesImages = refusesImages })
 }
 
-// keepsMajority reports whether most of the nodes that count as managers run without one node.
+// raftMembers stands in for Raft's view of the nodes that count as managers. The tests of package raft show that it finds a
+// log that hangs, sooner than noticeOfHang.
+func (w *failoverSwarm) raftMembers() map[string]*swarmv1.ManagerStatus {
+	members := map[string]*swarmv1.ManagerStatus{}
+	for stored := range w.rules.truth().Nodes.ByRole(swarmv1.NodeRole_MANAGER) {
+		n := w.nodeByID(stored.GetId())
+		members[n.id] = &swarmv1.ManagerStatus{Leader: n == w.raftLeader(), Reachability: swarmv1.RaftMemberStatus_REACHABLE}
+		if !n.canVote() {
+			members[n.id].Reachability = swarmv1.RaftMemberStatus_UNREACHABLE
+		}
+	}
+	return members
+}
+
+// raftLeader returns the node that counts as the leader. The managers are the first nodes.
+func (w *failoverSwarm) raftLeader() *node {
+	return w.nodes[slices.IndexFunc(w.nodes, (*node).canVote)]
+}
+
+func (n *node) canVote() bool { return n.stop != nil && !n.logHangs }
+
+// keepsMajority reports whether most of the nodes that count as managers run and store entries without one node.
 func (w *failoverSwarm) keepsMajority(lost *node) bool {
 	var all, left int
 	for n := range w.rules.truth().Nodes.ByRole(swarmv1.NodeRole_MANAGER) {
 		all++
-		if other := w.nodeByID(n.GetId()); other != lost && other.stop != nil {
+		if other := w.nodeByID(n.GetId()); other != lost && other.canVote() {
 			left++
 		}
 	}
@@ -210,7 +222,10 @@ type observed struct {
 	isDown  bool // at the end
 	// lost is the longest period of writes that one of its volumes lacks.
 	lost     time.Duration
-	hasOrder bool // a service waits for another one
+	hasOrder bool // a service waits for another one, whose time to become ready is random
+	isOdd    bool // before the loss, a service was idle or lacked a ready task
+	// idle is a service that had no task to lose, and stranded one of those whose data is on a machine that is off at the end.
+	idle, stranded string
 }
 
 // observeLoss switches a machine off, and watches the services that have run until then. The result is by stack.
@@ -220,14 +235,11 @@ func (w *failoverSwarm) observeLoss(victim *node) map[string]*observed {
 	for s := range w.rules.truth().Services.All() {
 		stack := records.StackOf(s)
 		seen[stack] = cmp.Or(seen[stack], new(observed))
-		seen[stack].hasOrder = seen[stack].hasOrder || skeplabel.AfterOf(s.GetSpec().GetAnnotations()) != nil
+		isRandom := strings.HasPrefix(imageOf(s.GetSpec().GetTask()), lasting)
+		seen[stack].hasOrder = seen[stack].hasOrder || isRandom && skeplabel.AfterOf(s.GetSpec().GetAnnotations()) != nil
+		seen[stack].isOdd = seen[stack].isOdd || before[records.NameOf(s)] == "" || !runsFully(w.rules.truth(), s)
 	}
-	lostBefore := map[string]time.Duration{}
-	w.site.locked(func() {
-		for volume, writes := range w.site.acknowledged {
-			lostBefore[volume] = w.site.missing(volume, writes)
-		}
-	})
+	lostBefore := w.site.missingWrites()
 	keepsMajority := w.keepsMajority(victim)
 	lost := time.Now()
 	w.cutPower(victim)
@@ -253,36 +265,59 @@ func (w *failoverSwarm) observeLoss(victim *node) map[string]*observed {
 	} else {
 		w.withoutMajority(watch)
 	}
-	w.site.locked(func() {
-		for volume, writes := range w.site.acknowledged {
-			stack, _, _ := strings.Cut(volume, "_")
-			seen[stack].lost = max(seen[stack].lost, w.site.missing(volume, writes)-lostBefore[volume])
-		}
-	})
+	w.inspectData(seen, before, lostBefore)
 	return seen
 }
 
-// missing returns for how many seconds the current copy of a volume lacks some writes. s.mu is held.
-func (s *site) missing(volume string, writes []*write) (lost time.Duration) {
-	kept := map[*write]bool{}
-	for w := s.copyOn(s.home(volume).node, volume).data; w != nil; w = w.previous {
-		kept[w] = true
-	}
-	for _, w := range writes {
-		if !kept[w] {
-			lost += time.Second
+// inspectData adds what has become of the volumes of each service. served has the services that ran before the loss.
+func (w *failoverSwarm) inspectData(seen map[string]*observed, served map[string]string, lostBefore map[string]time.Duration) {
+	lost := w.site.missingWrites()
+	for s := range w.rules.truth().Services.All() {
+		o := seen[records.StackOf(s)]
+		runsAgain := !tasks.IsJob(s) || skeplabel.ScheduleOf(s.GetSpec()) != nil
+		isIdle := served[records.NameOf(s)] == "" && runsAgain
+		if isIdle {
+			o.idle = records.NameOf(s)
 		}
+		for _, m := range s.GetSpec().GetTask().GetContainer().GetMounts() {
+			o.lost = max(o.lost, lost[m.GetSource()]-lostBefore[m.GetSource()])
+			var home *node
+			w.site.locked(func() { home = w.nodeByID(w.site.home(m.GetSource()).node) })
+			if isIdle && home != nil && home.stop == nil {
+				o.stranded = records.NameOf(s)
+			}
+		}
+	}
+}
+
+// missingWrites returns for how many seconds the current copy of each volume lacks some writes.
+func (s *site) missingWrites() map[string]time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	lost := map[string]time.Duration{}
+	for volume, writes := range s.acknowledged {
+		kept := map[*write]bool{}
+		for w := s.copyOn(s.home(volume).node, volume).data; w != nil; w = w.previous {
+			kept[w] = true
+		}
+		seconds := map[int64]bool{}
+		for _, w := range writes {
+			if !kept[w] {
+				seconds[w.at.Unix()] = true
+			}
+		}
+		lost[volume] = time.Duration(len(seconds)) * time.Second
 	}
 	return lost
 }
 
-// servingServices returns the stack of each service that has a task which clients can reach, by the service's name.
+// servingServices returns the stack of each service that has a task which answers clients with its data, by the service's name.
 func (w *failoverSwarm) servingServices() map[string]string {
 	stacks := map[string]string{}
 	w.site.locked(func() {
 		for _, e := range w.site.engines {
 			for _, t := range e.runs() {
-				if service := t.GetServiceAnnotations(); e.isOpen(t.GetId()) {
+				if service := t.GetServiceAnnotations(); e.answersWithData(t) {
 					stacks[service.GetName()] = service.GetLabels()[swarmv1.LabelStack]
 				}
 			}
@@ -291,28 +326,40 @@ func (w *failoverSwarm) servingServices() map[string]string {
 	return stacks
 }
 
+// answersWithData is false for a job, and for a replica that has only a separate copy of its volume. The storage's mu is held.
+func (e *fencedEngine) answersWithData(t *swarmv1.Task) bool {
+	isApart := func(m mount) bool { return !global(t) && !e.site.isHome(e.node, m.volume) }
+	isReachable := e.isOpen(t.GetId()) && e.listens(t)
+	return isReachable && t.GetJobIteration() == nil && !slices.ContainsFunc(mountsOf(t), isApart)
+}
+
 // compare reports a stack that has not done what its answer has said.
 func (w *failoverSwarm) compare(stack string, answer forecast.Loss, seen *observed) {
 	kind := string(answer.Outcome)
 	var isTrue bool
 	switch answer.Outcome {
 	case forecast.GoesOn:
-		isTrue = seen.outage == 0
+		isTrue = seen.outage == 0 && seen.stranded == ""
 	case forecast.Returns:
 		limit := answer.Outage
 		if seen.hasOrder {
 			limit += maxReadyTime
 		}
-		isTrue = seen.outage <= limit && seen.lost <= answer.MaxLoss
+		isTrue = seen.outage <= limit && seen.lost <= answer.MaxLoss && seen.stranded == ""
 		if answer.MaxLoss > 0 {
 			kind += " by a failover"
 		}
 	case forecast.StaysDown:
+		// Only a start would show that an idle service lacks something other than its data.
+		cannotStart := seen.idle != "" && slices.Contains([]forecast.Cause{forecast.NoMajority, forecast.NoImage, forecast.NoNode}, answer.Obstacle.Cause)
 		// What skep was at work on may have been finished in the moment of the loss.
-		isTrue = seen.isDown || answer.Obstacle.IsPending
+		isTrue = seen.isDown || seen.stranded != "" || cannotStart || answer.Obstacle.IsPending
 		kind += ": " + string(answer.Obstacle.Cause)
+	case forecast.NotChecked:
+		// It promises nothing, but a stack in which all is well must get an answer.
+		isTrue = seen.isOdd
 	}
-	w.site.locked(func() { w.site.counts["answers: "+kind]++ })
+	w.count("answers: " + kind)
 	if !isTrue {
 		w.rules.violation("wrong forecast: stack %s %s, and the truth is %+v", stack, answer.Text(), *seen)
 	}

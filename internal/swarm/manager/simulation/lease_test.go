@@ -160,8 +160,10 @@ func (e *volumeEngines) ReadLeases(ctx context.Context, node, leaseID string) (n
 	}
 }
 
-// HasDied counts all tasks that have started, because the site has no jobs.
 func (e *fencedEngine) HasDied(taskID string) bool {
+	if e.containers()[taskID].GetJobIteration() != nil {
+		return false
+	}
 	e.site.mu.Lock()
 	defer e.site.mu.Unlock()
 	return e.admitted[taskID] && !slices.Contains(e.Running(), taskID)

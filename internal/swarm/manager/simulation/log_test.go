@@ -21,6 +21,7 @@ type raftLog struct {
 	log            [][]byte
 	term           int
 	leader         *manager      // nil if there is none
+	hanging        *manager      // its writes to the log do not return; it may be nil
 	termEnded      chan struct{} // closed at the end of the leader's term
 	commitDelay    time.Duration // the longest time to commit an entry
 	reliable       bool          // no proposal is refused
@@ -82,7 +83,7 @@ func (p *proposer) run(m *manager) {
 	for {
 		p.log.mu.Lock()
 		var due <-chan time.Time
-		if len(p.pending) > 0 && p.log.term == p.term {
+		if len(p.pending) > 0 && p.log.term == p.term && p.log.hanging != m {
 			due = time.After(time.Until(p.pending[0].at))
 		}
 		p.log.mu.Unlock()

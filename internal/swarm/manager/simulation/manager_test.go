@@ -101,7 +101,7 @@ func (m *manager) lead(r *raftLog) {
 		}
 	}
 	m.working.Go(func() { p.run(m) })
-	settings := localvolume.Settings{MoveLimit: moveLimit}
+	settings := volumeSettings()
 	taskScheduler := scheduler.New(scheduler.Config{
 		Store: m.store, Network: m.allocator, Confirmed: m.dispatcher.Confirmed, Volumes: settings, Logger: m.log,
 	})
@@ -139,8 +139,10 @@ func (m *manager) lead(r *raftLog) {
 	}
 }
 
+func volumeSettings() localvolume.Settings { return localvolume.Settings{MoveLimit: moveLimit} }
+
 func (m *manager) checker() precheck.Checker {
-	settings := localvolume.Settings{MoveLimit: moveLimit}
+	settings := volumeSettings()
 	previews := scheduler.New(scheduler.Config{Volumes: settings})
 	return precheck.Checker{Store: m.store, Engines: m.engines, Scheduler: previews, Services: m.control, Settings: settings}
 }

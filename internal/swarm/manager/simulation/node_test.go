@@ -48,6 +48,7 @@ const (
 	diligent = "diligent" // completes its work and ends
 	server   = "server"   // accepts connections within seconds
 	slow     = "slow"     // accepts connections after up to 100 seconds
+	punctual = "punctual" // accepts connections after the time in its tag
 	deaf     = "deaf"     // runs, and never opens its port
 )
 
@@ -296,6 +297,8 @@ type node struct {
 	rng      *rand.Rand // used only by the agent
 	dir      string     // "" if the agent stores nothing
 	log      *slog.Logger
+
+	logHangs bool // the node counts as a manager, and stores no entry of the log
 
 	removed atomic.Bool        // from the swarm
 	stop    context.CancelFunc // nil if there is no agent

@@ -67,6 +67,9 @@ func (s *site) runClients(ctx context.Context) {
 func (s *site) writeTo(e *fencedEngine) int {
 	serving := e.serving()
 	for _, t := range serving {
+		if !mountsOf(t)[0].writes {
+			continue
+		}
 		volume := mountsOf(t)[0].volume
 		w := s.appendTo(e.node, volume, "a client")
 		s.onWrite(e.node, t, volume, w)

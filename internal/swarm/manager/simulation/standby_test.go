@@ -47,7 +47,7 @@ func (e *volumeEngines) RenewStandby(
 	if err != nil {
 		return localvolume.RoundCost{}, err
 	}
-	return call(ctx, e, s.Node.ID, time.Second, func(d *disk) (cost localvolume.RoundCost, _ error) {
+	return callStandbyDisk(ctx, e, s.Node.ID, time.Second, func(d *disk) (cost localvolume.RoundCost, _ error) {
 		if d.full {
 			return cost, &localvolume.TargetError{Err: fmt.Errorf("the disk of %s is full", d.hostname)}
 		}
@@ -75,7 +75,7 @@ func (e *volumeEngines) ConfirmStandby(ctx context.Context, s *localvolume.Stand
 	if err != nil || !isReadable {
 		return false
 	}
-	isSame, err := call(ctx, e, s.Node.ID, 0, func(d *disk) (bool, error) {
+	isSame, err := callStandbyDisk(ctx, e, s.Node.ID, 0, func(d *disk) (bool, error) {
 		last := d.standbys[id]
 		if last == nil || last.isDamaged || d.full || !maps.Equal(last.data, round.data) {
 			return false, nil
@@ -91,7 +91,7 @@ func (e *volumeEngines) ConfirmStandby(ctx context.Context, s *localvolume.Stand
 
 func (e *volumeEngines) StandbyTime(ctx context.Context, s *localvolume.Standby) (time.Time, error) {
 	id := s.ID
-	return call(ctx, e, s.Node.ID, 0, func(d *disk) (time.Time, error) { return cmp.Or(d.standbys[id], new(standbyCopy)).time, nil })
+	return callStandbyDisk(ctx, e, s.Node.ID, 0, func(d *disk) (time.Time, error) { return cmp.Or(d.standbys[id], new(standbyCopy)).time, nil })
 }
 
 func (e *volumeEngines) InstallStandby(
@@ -101,7 +101,7 @@ func (e *volumeEngines) InstallStandby(
 	node := s.Node.ID
 	names := s.Volumes()
 	installs := s.Installs
-	return call(ctx, e, node, 0, func(d *disk) (none localvolume.Installed, _ error) {
+	return callStandbyDisk(ctx, e, node, 0, func(d *disk) (none localvolume.Installed, _ error) {
 		if how.AsOlder {
 			return none, nil
 		}
@@ -160,12 +160,12 @@ func (s *storage) replace(node, name string, next volumeCopy, former localvolume
 func (e *volumeEngines) CheckInstall(context.Context, *localvolume.Standby) error { return nil }
 
 func (e *volumeEngines) ProbeStandby(ctx context.Context, s *localvolume.Standby) error {
-	_, err := call(ctx, e, s.Node.ID, 0, func(*disk) (any, error) { return nil, nil })
+	_, err := callStandbyDisk(ctx, e, s.Node.ID, 0, func(*disk) (any, error) { return nil, nil })
 	return err
 }
 
 func (e *volumeEngines) RemoveStandby(ctx context.Context, s *localvolume.Standby) error {
-	_, err := call(ctx, e, s.Node.ID, 0, func(d *disk) (any, error) {
+	_, err := callStandbyDisk(ctx, e, s.Node.ID, 0, func(d *disk) (any, error) {
 		view := e.rules.truth()
 		for name := range s.Tokens {
 			last := records.StandbyOf(view, name)

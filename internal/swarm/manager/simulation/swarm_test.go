@@ -173,7 +173,7 @@ func (w *simulatedSwarm) elect() {
 		old.stopWhenDeposed()
 	}
 	time.Sleep(time.Duration(w.rng.Int64N(int64(2 * time.Second))))
-	next := w.managers[w.rng.IntN(len(w.managers))]
+	next := w.anyCandidate()
 	if next == old {
 		old.stopWhenDeposed()
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/constraint"
 	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/skeplabel"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
@@ -188,7 +189,7 @@ func (r *invariants) checkOrder(view *store.View, t *swarmv1.Task) (broken []str
 // one may have ended since.
 func (r *invariants) checkPrepared(view *store.View, t *swarmv1.Task) (broken []string) {
 	s := view.Services.Get(t.GetServiceId())
-	if s == nil || tasks.IsJob(s) || !serves(view, t) || time.Since(r.changed[t.GetNodeId()]) < time.Second {
+	if s == nil || tasks.IsJob(s) || skeplabel.IsStopped(s) || !serves(view, t) || time.Since(r.changed[t.GetNodeId()]) < time.Second {
 		return nil
 	}
 	constraints, _ := constraint.Parse(s.GetSpec().GetTask().GetPlacement().GetConstraints())
