@@ -67,6 +67,9 @@ func TaskReason(
 	if s == nil && skeplabel.AfterOf(t.GetServiceAnnotations()) != nil { // it must not start before it is discarded
 		return extension.Wait{Text: "its service has been removed", Cause: &swarmv1.Cause{Kind: swarmv1.Cause_OTHER}}, recheck
 	}
+	if wait, until := firstStartReason(view, s, now); wait.Text != "" {
+		return wait, until
+	}
 	if namesOf(s) == nil {
 		return extension.Wait{}, recheck
 	}
