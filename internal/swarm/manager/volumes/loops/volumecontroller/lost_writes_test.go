@@ -54,8 +54,8 @@ func TestLostWrites_keepEachTaskFromTheirNodeUntilTheyAreRemoved(t *testing.T) {
 func TestLostWrites_sendFurtherReplicasToOtherNodes(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.loseWrites()
-		s.deploy("other", mounting("data"), replicas(6))
-		if nodes := s.nodesOf("other"); slices.Contains(nodes, "n1") {
+		s.deploy("db", mounting("data"), replicas(6))
+		if nodes := s.nodesOf("db"); slices.Contains(nodes, "n1") {
 			s.Errorf("the replicas run on %v", nodes)
 		}
 	})
