@@ -79,7 +79,7 @@ func (w *oddSwarm) addJob(s *oddStack, name string, mounts ...*swarmv1.Mount) *s
 	job := w.addSpec(s, name, mounts...)
 	job.Mode = &swarmv1.ServiceSpec_ReplicatedJob{ReplicatedJob: &swarmv1.ReplicatedJob{TotalCompletions: 1, MaxConcurrent: 1}}
 	job.Task.Restart = &swarmv1.RestartPolicy{Condition: swarmv1.RestartPolicy_ON_FAILURE}
-	job.GetTask().GetContainer().Image = diligent + ":" + job.GetAnnotations().GetName()
+	job.GetTask().GetContainer().Image = diligent + ":1"
 	return job
 }
 
