@@ -35,6 +35,8 @@ type oddStack struct {
 	// neighbor is the other stack that mounts one of its volumes, or nil.
 	neighbor *oddStack
 	saved    *savedStack // nil before the first snapshot
+	// wasProtected is set once its verdict has promised a failover.
+	wasProtected bool
 }
 
 // drawStacks deploys two or three stacks. The first one has a database, which another one may share.

@@ -54,7 +54,7 @@ func (w *oddSwarm) compareReaders() []*forecast.Stack {
 		shown := status.Stack(v.Name)
 		w.transcript.logf("status: %s: %s %v", v.Name, shown.Protection.Text, shown.Losses)
 		w.disagree("skep status", v, w.checkStatus(v, shown))
-		w.disagree("the doctor", v, checkFaults(v, status.Faults))
+		w.disagree("the doctor", v, checkFaults(v, shown.Faults))
 		w.disagree("the metrics", v, w.checkMetrics(v, scrape))
 		w.disagree("the plan", v, w.checkPlan(v))
 	}
@@ -129,6 +129,7 @@ func indispensable(v *forecast.Stack) (hostnames []string) {
 	return hostnames
 }
 
+// checkFaults gets the faults that the status and the UI show for the stack.
 func checkFaults(v *forecast.Stack, faults []finding.Finding) string {
 	isBroken := len(indispensable(v)) > 0
 	namesStack := func(f finding.Finding) bool { return strings.Contains(f.Cause, v.Name) }

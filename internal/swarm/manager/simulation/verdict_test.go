@@ -10,10 +10,15 @@ import (
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/records"
+	"github.com/skep/skep/internal/swarm/model/extension"
+	"github.com/skep/skep/internal/swarm/model/forecast"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
 
 var verdictLives = flag.Uint64("verdict-lives", 0, "live this many lives with odd stacks, from the seed -first on")
+
+// maxPending is how long skep may be at work on the protection of a stack. It includes the wait for a service to become ready.
+const maxPending = extension.MinReadyTimeout + time.Minute
 
 // TestVerdict_holdsForOddStacks draws stacks, and takes them through the commands of users. After each command, all readers of
 // the verdict must agree. Then a disk may hang, and a machine dies. Each stack must do what its verdict has said.
@@ -25,7 +30,7 @@ func TestVerdict_holdsForOddStacks(t *testing.T) {
 	if testing.Short() {
 		t.Skip("left out with -short")
 	}
-	all := series{name: "verdict", chosen: *verdictLives, usual: 40, long: 2000}
+	all := series{name: "verdict", chosen: *verdictLives, usual: 60, long: 2000}
 	all.wanted = []string{
 		stoppedStacks, stoppedServices, takenDependencies, scaledToZero, scaledToTwo, savedStacks, passedTests, restoredStacks,
 		"moves finished", "manual failovers of volumes", switched, hungLogs, hungStandbys, comparedPlans,
@@ -68,7 +73,33 @@ func (w *oddSwarm) restAndRead() {
 	time.Sleep(5 * time.Second)
 	w.await(w.isBusy)
 	time.Sleep(pick(w.simulatedSwarm, w.upTo(10*time.Second), 30*time.Second))
-	w.compareReaders()
+	verdicts := w.compareReaders()
+	for _, s := range w.stacks {
+		s.wasProtected = s.wasProtected || failsOver(verdictOf(verdicts, s.name))
+		w.checkLostProtection(s)
+	}
+}
+
+func failsOver(v *forecast.Stack) bool {
+	return v != nil && slices.ContainsFunc(v.Losses, func(l forecast.Loss) bool { return l.MaxLoss > 0 })
+}
+
+// checkLostProtection checks that a stack which was protected does not go on counting as "not yet" without a fault.
+func (w *oddSwarm) checkLostProtection(s *oddStack) {
+	for began := time.Now(); s.wasProtected; time.Sleep(20 * time.Second) {
+		threats := verdictOf(w.verdicts(), s.name).Threats()
+		i := slices.IndexFunc(threats, func(t forecast.Threat) bool { return t.IsPending })
+		if i < 0 {
+			return
+		}
+		if status := w.status(); len(status.Stack(s.name).Faults) > 0 {
+			return
+		}
+		if time.Since(began) > maxPending {
+			w.rules.violation("lost protection is no fault: stack %s %s", s.name, threats[i].Text())
+			return
+		}
+	}
 }
 
 // isBusy returns what is still under way, or "". It does not wait for a task that can never become ready.
