@@ -68,3 +68,10 @@ func (cs *clusterState) explainOnlyNode(g *group, n *swarmv1.Node, advice string
 	details := fmt.Sprintf("%s on %s, "+advice, refusal.Reason(), name, name)
 	return extension.NoNodeWait(details, n.GetId(), refusal.Wait().Cause.GetRefusals()...)
 }
+
+// usesMachine reports whether a task has mounts or ports that belong to its machine.
+func usesMachine(t *swarmv1.Task) bool {
+	isOfHost := func(p *swarmv1.PortConfig) bool { return p.GetPublishMode() == swarmv1.PortConfig_HOST }
+	hasMounts := len(t.GetSpec().GetContainer().GetMounts()) > 0
+	return hasMounts || slices.ContainsFunc(t.GetEndpoint().GetSpec().GetPorts(), isOfHost)
+}

@@ -235,7 +235,7 @@ func (r rehearsal) syncStandbys(tx *store.Tx) error {
 
 // holdLeases stands in for the failover controller, and for the nodes that would confirm the new leases and lengths.
 func (r rehearsal) holdLeases(tx *store.Tx) error {
-	changed, ended := failover.PlanLeases(tx.View)
+	changed, ended := failover.PlanLeases(tx.View, nil)
 	for _, l := range ended {
 		if err := records.DeleteJSON(tx, localvolume.LeaseKind, l.ID); err != nil {
 			return err

@@ -296,7 +296,7 @@ func (cs *clusterState) enqueue(t *swarmv1.Task) {
 
 func (cs *clusterState) keyOf(t *swarmv1.Task) groupKey {
 	key := groupKey{specKey: specKeyOf(t), node: t.GetNodeId()}
-	if records.HasSite(t) || cs.keepsMachine(t) || (len(cs.pausedEngines) > 0 && tasksite.UsesMachine(t)) {
+	if records.HasSite(t) || cs.keepsMachine(t) || (len(cs.pausedEngines) > 0 && usesMachine(t)) {
 		key.task = t.GetId()
 	}
 	if predecessorOf(t) != "" && competes(t) {

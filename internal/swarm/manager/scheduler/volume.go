@@ -180,7 +180,7 @@ func (cs *clusterState) explainVolumeNode(view *store.View, g *group, obstacle s
 	}
 	var problem, repair string
 	switch availability := n.GetSpec().GetAvailability(); {
-	case separate == nil && records.HasRejoined(view, home):
+	case separate == nil && records.Namesake(view, home) != nil:
 		problem = "is down, and a new node has its hostname"
 	case separate != nil && tasks.NodeDown(n):
 		problem, repair = "is down", "bring the node back"

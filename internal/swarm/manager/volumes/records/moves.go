@@ -28,11 +28,3 @@ func RetryAt(r *localvolume.Record, now time.Time) time.Time {
 	}
 	return last.At.Add(RetryDelay(last))
 }
-
-// LastFailure returns why the last move of a volume failed, if it was an automatic one from its present node.
-func LastFailure(r *localvolume.Record) string {
-	if last := r.LastMove; last != nil && last.Kind == localvolume.PlainMove && last.Automatic && last.From.ID == r.Node.ID {
-		return last.Error
-	}
-	return ""
-}

@@ -51,9 +51,6 @@ func Namesake(v *store.View, recorded localvolume.Node) *swarmv1.Node {
 	return nil
 }
 
-// HasRejoined reports whether a recorded node has a Namesake.
-func HasRejoined(v *store.View, recorded localvolume.Node) bool { return Namesake(v, recorded) != nil }
-
 // RejoinedAs returns the new node of a machine that has joined again, or nil. Until its former node is removed, the
 // address must be the same too, which tells the machine from a clone.
 func RejoinedAs(v *store.View, recorded localvolume.Node) *swarmv1.Node {
@@ -70,7 +67,7 @@ func DescribeNode(v *store.View, recorded localvolume.Node) volumestatus.Node {
 	recorded.Hostname = cmp.Or(n.GetDescription().GetHostname(), recorded.Hostname)
 	return volumestatus.Node{
 		ID: recorded.ID, Hostname: recorded.Hostname,
-		Down: n != nil && tasks.NodeDown(n), Removed: n == nil, Rejoined: HasRejoined(v, recorded),
+		Down: n != nil && tasks.NodeDown(n), Removed: n == nil, Rejoined: Namesake(v, recorded) != nil,
 	}
 }
 

@@ -2,7 +2,6 @@ package records
 
 import (
 	"slices"
-	"time"
 
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/model/localvolume"
@@ -31,11 +30,6 @@ func PutStandby(tx *store.Tx, s *localvolume.Standby) error {
 	return PutJSON(tx, localvolume.StandbyKind, s.ID, s)
 }
 
-// DeleteStandby removes the record of a standby, if there is one.
-func DeleteStandby(tx *store.Tx, s *localvolume.Standby) error {
-	return DeleteJSON(tx, localvolume.StandbyKind, s.ID)
-}
-
 // ChangeStandby edits the record of a standby, if there is one.
 func ChangeStandby(tx *store.Tx, id string, edit func(*localvolume.Standby)) error {
 	for _, s := range Standbys(tx.View) {
@@ -58,27 +52,6 @@ func RetokenStandbys(tx *store.Tx, r *localvolume.Record, token string) error {
 		}
 		if err := PutStandby(tx, s); err != nil {
 			return err
-		}
-	}
-	return nil
-}
-
-// AbandonStandbys tells the standbys of a volume that the data which they are a copy of is no longer current.
-//
-// A new token would show that too, but the next data may have the same one. The root directories of two disks do if the
-// disks were formatted in the same second, or made from one image. So do all single files.
-func AbandonStandbys(tx *store.Tx, r *localvolume.Record) error {
-	return RetokenStandbys(tx, r, "former-"+r.Token)
-}
-
-// OutdateStandbys tells the standbys of a volume that a user may have replaced its data at the home.
-func OutdateStandbys(tx *store.Tx, volume string, now time.Time) error {
-	for _, s := range Standbys(tx.View) {
-		if _, isCopied := s.Tokens[volume]; isCopied {
-			s.Replaced = now
-			if err := PutStandby(tx, s); err != nil {
-				return err
-			}
 		}
 	}
 	return nil

@@ -27,7 +27,7 @@ func WaysOut(v *store.View, suits func(*swarmv1.Node) bool, volumes ...*localvol
 	r := volumes[0]
 	a := newAdvice(v, volumes)
 	switch home := v.Nodes.Get(records.Successor(v, r.Node.ID)); {
-	case r.State == localvolume.Placed && records.HasRejoined(v, r.Node) && tasks.NodeDown(home):
+	case r.State == localvolume.Placed && records.Namesake(v, r.Node) != nil && tasks.NodeDown(home):
 		a.offerUse(r, "use the data on the new node, if you have put it there, and lose the writes that it lacks", r.Node.String())
 	case r.State == localvolume.Placed && home == nil:
 		a.offer(volumestatus.Repair, "let the machine join again")

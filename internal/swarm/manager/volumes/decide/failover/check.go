@@ -222,7 +222,7 @@ func CheckDue(v *store.View, volume string, cause localvolume.FailoverCause) (*l
 		return nil, records.Conflict("the lease has changed")
 	}
 	// The leader may not have seen yet that a user has turned the failover off.
-	_, ended := PlanLeasesWith(v, func(s *localvolume.Standby, plan func()) {
+	_, ended := PlanLeases(v, func(s *localvolume.Standby, plan func()) {
 		if s.ID == l.Standby {
 			plan()
 		}

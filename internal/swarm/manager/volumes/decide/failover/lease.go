@@ -156,13 +156,11 @@ func TasksUnder(v *store.View, l *localvolume.Lease) (all []*swarmv1.Task) {
 }
 
 // PlanLeases returns the leases that begin, are revoked, are held again or get another length, and those that end. New ones have
-// no ID. A revoked lease keeps its length.
-func PlanLeases(v *store.View) (changed, ended []*localvolume.Lease) {
-	return PlanLeasesWith(v, planAlways)
-}
-
-// PlanLeasesWith is PlanLeases for the standbys that planner chooses.
-func PlanLeasesWith(v *store.View, planner Planner) (changed, ended []*localvolume.Lease) {
+// no ID. A revoked lease keeps its length. planner chooses the standbys; nil means all.
+func PlanLeases(v *store.View, planner Planner) (changed, ended []*localvolume.Lease) {
+	if planner == nil {
+		planner = planAlways
+	}
 	isLeftOut := map[string]bool{} // by the ID of a standby
 	wanted, _ := wantedLeases(v, func(s *localvolume.Standby, plan func()) {
 		isLeftOut[s.ID] = true

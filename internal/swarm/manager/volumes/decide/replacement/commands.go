@@ -27,7 +27,7 @@ func GiveUp(tx *store.Tx, volume string, now time.Time) error {
 	if err := records.CheckIdle(tx.View, r, ""); err != nil {
 		return err
 	}
-	if err := records.AbandonStandbys(tx, r); err != nil {
+	if err := abandonStandbys(tx, r); err != nil {
 		return err
 	}
 	r.GiveUp(now)
@@ -47,7 +47,7 @@ func Use(tx *store.Tx, volume, nodeID string, found localvolume.Facts, now time.
 		if err := records.Put(tx, r); err != nil {
 			return err
 		}
-		return records.OutdateStandbys(tx, volume, now)
+		return outdateStandbys(tx, volume, now)
 	}
 	if err := records.CheckIdle(tx.View, r, nodeID); err != nil {
 		return err
@@ -65,7 +65,7 @@ func makeCurrent(tx *store.Tx, r *localvolume.Record, nodeID string, found local
 		found.Token = "" // it may be retired meanwhile, so the volume controller asks again
 	}
 	if r.Node.ID != nodeID {
-		if err := records.AbandonStandbys(tx, r); err != nil {
+		if err := abandonStandbys(tx, r); err != nil {
 			return err
 		}
 	}
@@ -144,4 +144,25 @@ func SetStack(tx *store.Tx, name, stack string) error {
 	}
 	r.Stack = stack
 	return records.Put(tx, r)
+}
+
+// abandonStandbys tells the standbys of a volume that the data which they are a copy of is no longer current.
+//
+// A new token would show that too, but the next data may have the same one. The root directories of two disks do if the
+// disks were formatted in the same second, or made from one image. So do all single files.
+func abandonStandbys(tx *store.Tx, r *localvolume.Record) error {
+	return records.RetokenStandbys(tx, r, "former-"+r.Token)
+}
+
+// outdateStandbys tells the standbys of a volume that a user may have replaced its data at the home.
+func outdateStandbys(tx *store.Tx, volume string, now time.Time) error {
+	for _, s := range records.Standbys(tx.View) {
+		if _, isCopied := s.Tokens[volume]; isCopied {
+			s.Replaced = now
+			if err := records.PutStandby(tx, s); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -112,7 +112,7 @@ func commitHandover(tx *store.Tx, op *records.Operation, h *localvolume.Handover
 				return err
 			}
 			// On another node too: until that has given the data a token, nothing else shows that the standby is from before.
-			if err := records.OutdateStandbys(tx, name, now); err != nil {
+			if err := outdateStandbys(tx, name, now); err != nil {
 				return err
 			}
 			if err := SetStack(tx, name, l.Stack); err != nil {

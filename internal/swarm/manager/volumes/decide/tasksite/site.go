@@ -144,7 +144,7 @@ func holdsBack(r *localvolume.Record, t *swarmv1.Task) bool {
 }
 
 func waitForMove(r *localvolume.Record) Site {
-	if r.Move.Automatic && r.Move.Phase == localvolume.Checking && records.LastFailure(r) != "" {
+	if r.Move.Automatic && r.Move.Phase == localvolume.Checking && hasFailedToLeave(r) {
 		return Site{Unknown: true, Record: r} // keep the task's reason while the move is tried again
 	}
 	text := fmt.Sprintf("the volume %s has moved from %s to %s", r.Name, r.Node, r.Move.To)
@@ -152,6 +152,13 @@ func waitForMove(r *localvolume.Record) Site {
 		text = fmt.Sprintf("the %s of the volume %s on %s has ended", r.Move.Kind, r.Name, r.Move.To)
 	}
 	return Site{Wait: extension.VolumeBusyWait(r.Name, text), Record: r}
+}
+
+// hasFailedToLeave reports whether the last move of a volume was an automatic one from its present node, and has failed.
+func hasFailedToLeave(r *localvolume.Record) bool {
+	last := r.LastMove
+	isAutomatic := last != nil && last.Kind == localvolume.PlainMove && last.Automatic
+	return isAutomatic && last.From.ID == r.Node.ID && last.Error != ""
 }
 
 // bind restricts the site to where the task finds the current data of one more volume.

@@ -100,7 +100,7 @@ func (c Controller) Run(ctx context.Context) error {
 				planned = nil // so that the next look tries again
 			}
 		}
-		if changed, ended := failover.PlanLeasesWith(planned, planner); len(changed)+len(ended) > 0 {
+		if changed, ended := failover.PlanLeases(planned, planner); len(changed)+len(ended) > 0 {
 			if err := c.Store.Update(ctx, func(tx *store.Tx) error { return applyPlan(tx, planner) }); err != nil {
 				return err
 			}
@@ -150,7 +150,7 @@ func tryPlan(ctx context.Context, s *localvolume.Standby, plan func()) error {
 }
 
 func applyPlan(tx *store.Tx, planner failover.Planner) error {
-	changed, ended := failover.PlanLeasesWith(tx.View, planner)
+	changed, ended := failover.PlanLeases(tx.View, planner)
 	for _, l := range ended {
 		if err := records.DeleteJSON(tx, localvolume.LeaseKind, l.ID); err != nil {
 			return err

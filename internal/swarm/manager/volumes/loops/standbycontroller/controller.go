@@ -332,7 +332,7 @@ func (c Controller) record(ctx context.Context, s step, change func(*localvolume
 
 // end carries out setAside, remove and forget.
 func (c Controller) end(ctx context.Context, s step) (err error) {
-	write := func(tx *store.Tx) error { return records.DeleteStandby(tx, s.standby) }
+	write := func(tx *store.Tx) error { return records.DeleteJSON(tx, localvolume.StandbyKind, s.standby.ID) }
 	switch s.action {
 	case setAside:
 		part := *s.standby
