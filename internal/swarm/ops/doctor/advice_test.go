@@ -95,10 +95,9 @@ func TestStatus_hasOneTimeForTheReturnOfAStack(t *testing.T) {
 		if len(status.Outages) != 1 || status.Outages[0].To == "" {
 			t.Fatalf("got the outages %+v", status.Outages)
 		}
-		_, estimate, _ := strings.Cut(status.Outages[0].Headline(), " in about ")
-		estimate, _, _ = strings.Cut(estimate, ":")
-		if mentions(status.Faults, "within about") || !mentions(status.Faults, " in about "+estimate) {
-			t.Errorf("the outage says %s, and the faults %+v", estimate, status.Faults)
+		hasEstimate := strings.Contains(status.Outages[0].Headline(), " in about ")
+		if !hasEstimate || mentions(status.Faults, "about") || !mentions(status.Faults, "skep continues on n3 by itself") {
+			t.Errorf("the outage is %+v, and the faults are %+v", status.Outages[0], status.Faults)
 		}
 	})
 }

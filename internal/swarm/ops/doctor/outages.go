@@ -2,13 +2,11 @@ package doctor
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
-	"github.com/skep/skep/internal/lib/words"
 	"github.com/skep/skep/internal/swarm/manager"
 	"github.com/skep/skep/internal/swarm/manager/store"
 	"github.com/skep/skep/internal/swarm/manager/volumes/decide/advice"
@@ -52,26 +50,7 @@ func (w *SwarmFacts) findOutages(v *store.View, settings localvolume.Settings, n
 			}
 		}
 	}
-	w.adviseWaiting(byOwner)
 	return slices.SortedFunc(maps.Values(byOwner), func(a, b doctorreport.Outage) int { return cmp.Compare(a.Name, b.Name) })
-}
-
-// adviseWaiting gives the faults of data that returns by itself the estimate of their owner's outage. Their ways out are
-// those that tasks store, which cannot count down.
-func (w *SwarmFacts) adviseWaiting(byOwner map[string]doctorreport.Outage) {
-	for _, faults := range w.Consequences {
-		for i, f := range faults {
-			outage := byOwner[f.Scope.Owner]
-			if f.Scope.Kind != finding.InData || outage.ReturnsIn == 0 {
-				continue
-			}
-			loss := ""
-			if !outage.LostAfter.IsZero() {
-				loss = ", and loses the writes after " + utc(outage.LostAfter)
-			}
-			faults[i].Remedy = fmt.Sprintf("You can wait: skep continues on %s by itself in about %s%s.", outage.To, words.Duration(outage.ReturnsIn), loss)
-		}
-	}
 }
 
 func isWorse(a, b doctorreport.Outage) bool {

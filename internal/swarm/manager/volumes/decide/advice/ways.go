@@ -166,8 +166,9 @@ func (a *advice) addLostWith(r *localvolume.Record) {
 func (a *advice) offerAutomatic(r *localvolume.Record) bool {
 	l, s, err := failover.Expected(a.view, r.Name)
 	if s != nil {
-		const format = "wait: skep continues on %s by itself within about %s, and loses the writes after %s"
-		a.offer(volumestatus.Repair, fmt.Sprintf(format, l.Witness, l.WaitText(), records.DescribeStandby(a.view, s).TimeText()))
+		// Tasks store this text, so it cannot count down. The outage in the status does.
+		const format = "wait: skep continues on %s by itself, and loses the writes after %s"
+		a.offer(volumestatus.Repair, fmt.Sprintf(format, l.Witness, records.DescribeStandby(a.view, s).TimeText()))
 		slices.Reverse(a.ways) // waiting is enough, so it comes first
 		return true
 	}

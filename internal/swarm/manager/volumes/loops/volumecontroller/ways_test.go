@@ -155,7 +155,7 @@ func TestWaysOut_sayWhatTheyLose(t *testing.T) {
 	inSwarm(t, func(s *swarm) {
 		s.leasedDatabase()
 		s.setUp("n1", false)
-		s.wantWaiting("db", "by itself within about a minute, and loses the writes after 2000-01-01")
+		s.wantWaiting("db", "by itself, and loses the writes after 2000-01-01")
 	})
 }
 
