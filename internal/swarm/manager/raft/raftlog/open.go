@@ -148,7 +148,7 @@ func (l *Log) open(acceptLoss bool) (*State, error) {
 		}
 		l.loss, found.hard = found.loss, found.was.restoreVote(covering(found.hard, found.start))
 	}
-	l.progress, err = os.OpenFile(filepath.Join(l.dir, progressFile), os.O_WRONLY|os.O_CREATE, 0o600)
+	l.progress, err = os.OpenFile(filepath.Join(l.dir, progressFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("open the raft log: %w", err)
 	}

@@ -1,6 +1,7 @@
 package raftlog_test
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -88,4 +89,23 @@ func TestRecovery_acceptsALostEndOnlyWhenItIsApplied(t *testing.T) {
 	l, state := open(t, cfg)
 	equal(t, state.HardState.GetTerm(), uint64(4))
 	closeLog(t, l)
+}
+
+func TestProbe_succeedsOnANewAndAnOpenedLogAndKeepsTheProgress(t *testing.T) {
+	must(t, create(t, config(t)).Probe())
+	cfg, _ := newClosedLog(t)
+	l, _ := open(t, cfg)
+	path := filepath.Join(cfg.Dir, "progress")
+	before, err := os.ReadFile(path)
+	must(t, err)
+	must(t, l.Probe())
+	after, err := os.ReadFile(path)
+	must(t, err)
+	if len(before) == 0 || !bytes.Equal(before, after) {
+		t.Errorf("the progress was %x, and is %x", before, after)
+	}
+	closeLog(t, l)
+	if l.Probe() == nil {
+		t.Error("a closed log has passed the probe")
+	}
 }
