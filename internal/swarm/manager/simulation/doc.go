@@ -114,6 +114,7 @@
 //   - the service's update or rollback starts the new task first: then two,
 //   - the node of one of them was considered down, or removed, while it had the task: the task could
 //     not be stopped, and the other one replaced it,
+//   - an automatic failover has taken the data of the old task, which is fenced,
 //   - the scheduler evicted the old task because its node no longer suits the service,
 //   - the old task was asked to stop more than a minute ago and has not.
 //

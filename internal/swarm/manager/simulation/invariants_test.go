@@ -11,6 +11,7 @@ import (
 
 	swarmv1 "github.com/skep/skep/api/swarm/v1"
 	"github.com/skep/skep/internal/swarm/manager/store"
+	"github.com/skep/skep/internal/swarm/manager/volumes/decide/tasksite"
 	"github.com/skep/skep/internal/swarm/model/extension"
 	"github.com/skep/skep/internal/swarm/model/tasks"
 )
@@ -296,6 +297,9 @@ func (r *invariants) onStart(at *engine, t *swarmv1.Task) {
 	for _, other := range beside {
 		hasReturned := extension.StopDeferred(view.Tasks.Get(other.GetId())) && other.GetNodeId() == at.node
 		if (r.unreachable[other.GetId()] && !hasReturned) || r.unreachable[t.GetId()] {
+			continue
+		}
+		if tasksite.TakenOver(view, other) { // its lease has expired, which the rule of one writer checks
 			continue
 		}
 		if since, ok := r.stopRequested[other.GetId()]; ok && time.Since(since) >= stopTimeout {
