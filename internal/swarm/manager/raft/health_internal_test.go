@@ -59,3 +59,13 @@ func TestHealth_aDiskCountsOnlyWhileItsProbesSucceed(t *testing.T) {
 		}
 	})
 }
+
+func TestHealth_aFollowerTakesTheLeadersWordOverAnOldFailureOfItsOwn(t *testing.T) {
+	const formerLeader = 1
+	if following := (&coreStatus{leaderActive: true}); !following.isReachable(formerLeader, true) {
+		t.Error("a member that the leader hears is unreachable")
+	}
+	if leaderless := (&coreStatus{}); leaderless.isReachable(formerLeader, true) {
+		t.Error("without a leader, a lost member is reachable")
+	}
+}

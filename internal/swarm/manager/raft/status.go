@@ -28,7 +28,7 @@ type Member struct {
 	Addr   string
 	Leader bool
 	// Reachable means that the member answers the leader, and has lately written to its disk. Other members have that from
-	// the leader's last heartbeat. It is also false if they fail to reach the member themselves.
+	// the leader's last heartbeat. Without a leader, it is true until they fail to reach the member themselves.
 	Reachable bool
 }
 
@@ -86,7 +86,7 @@ func (n *Node) Status() Status {
 		id := m.GetRaftId()
 		st.Members = append(st.Members, Member{
 			RaftID: id, NodeID: m.GetNodeId(), Addr: m.GetAddr(), Leader: id == s.leader,
-			Reachable: !s.stopped && !s.failed[id] && (s.active[id] || !s.leading && !n.transport.Lost(id)),
+			Reachable: s.isReachable(id, n.transport.Lost(id)),
 		})
 		if id == s.leader {
 			leader := st.Members[len(st.Members)-1]
@@ -94,6 +94,15 @@ func (n *Node) Status() Status {
 		}
 	}
 	return st
+}
+
+// isReachable returns Member.Reachable. isLost means that this member's last message to that one has failed. Followers send each
+// other nothing, so that may be long ago.
+func (s *coreStatus) isReachable(id uint64, isLost bool) bool {
+	if s.stopped || s.failed[id] {
+		return false
+	}
+	return s.leaderActive || s.active[id] || !isLost
 }
 
 // Changed returns a channel that is closed at the next change of the leader, this member's
