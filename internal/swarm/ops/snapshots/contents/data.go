@@ -32,8 +32,10 @@ type copyOnNode struct {
 const (
 	remoteRemedy  = "Back it up by other means."
 	oneNodeRemedy = "Snapshots save only data that is on one node."
-	optedOut      = "it has opted out"
-	noDataYet     = "it has no data yet"
+	// oneReplicaRemedy comes without the advice to opt out, which would also drop the current data from all snapshots.
+	oneReplicaRemedy = "Scale it to one replica, and take a new snapshot."
+	optedOut         = "it has opted out"
+	noDataYet        = "it has no data yet"
 )
 
 // usesOf returns the data that the services of a stack would mount after a restore.
@@ -95,6 +97,8 @@ func (c *Collection) addOmissions(uses []stackdata.Item, omissions []omission) {
 		o := omissions[i]
 		isSpareSlot := u.PerSlot && o.reason == noDataYet
 		switch {
+		case isGap(i) && o.remedy == oneReplicaRemedy:
+			c.addGap(snapshot.Gap{Name: u.Name, Reason: o.reason, Remedy: o.remedy})
 		case isGap(i):
 			c.addGap(snapshot.Gap{Name: u.Name, Reason: o.reason, Remedy: o.remedy + " " + optOutOf(u, gapPaths[nameOf(u.Service)])})
 		case o.reason != "" && !isSpareSlot:
@@ -163,7 +167,11 @@ func otherCopies(v *store.View, u stackdata.Item, source localvolume.Node, surve
 		}
 	}
 	if len(others) > 0 {
-		return omission{onlyOne + nameOf(u.Service) + " also writes to those on " + someOf(others), oneNodeRemedy}
+		o := omission{onlyOne + nameOf(u.Service) + " also writes to those on " + someOf(others), oneNodeRemedy}
+		if u.NeedsHome {
+			o.remedy = oneReplicaRemedy
+		}
+		return o
 	}
 	if doubt := survey.doubt(u.Name, source.ID); doubt != "" {
 		return omission{onlyOne + doubt, homeRemedy}

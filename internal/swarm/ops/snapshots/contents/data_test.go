@@ -126,7 +126,8 @@ func TestCollect_savesWhatAServiceWrites_orRecordsAGap(t *testing.T) {
 			for _, g := range got.Gaps {
 				gap += g.Reason
 				equal(t, got.Omitted[g.Name], g.Reason)
-				equal(t, strings.Contains(g.Remedy, "skep.snapshot-skip=/data to the deploy.labels of shop_app"), true)
+				wouldDropCurrentData := name == "a volume on two nodes"
+				equal(t, strings.Contains(g.Remedy, "skep.snapshot-skip=/data to the deploy.labels of shop_app"), !wouldDropCurrentData)
 			}
 			if saved != c.saved || !strings.Contains(gap, c.gap) || got.Incomplete != (c.gap != "") {
 				t.Errorf("it has %q and the gaps %v, want %q and %q", saved, got.Gaps, c.saved, c.gap)
