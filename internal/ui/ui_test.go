@@ -140,7 +140,8 @@ func TestRun_admitsABrowserOverTLSOnlyWithThePassword(t *testing.T) {
 
 	jar, _ := cookiejar.New(nil)
 	browser := http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
-	statusOf := func(resp *http.Response, err error) int {
+	statusOf := func(r *http.Request) int {
+		resp, err := browser.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -156,8 +157,9 @@ func TestRun_admitsABrowserOverTLSOnlyWithThePassword(t *testing.T) {
 		login, _ := http.NewRequest(http.MethodPost, site+"/login", strings.NewReader(form.Encode()))
 		login.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		login.Header.Set("Origin", site)
-		statusOf(browser.Do(login))
-		if got := statusOf(browser.Get(site + s.guard.Root() + "/")); got != attempt.want {
+		statusOf(login)
+		overview, _ := http.NewRequest(http.MethodGet, site+s.guard.Root()+"/", http.NoBody)
+		if got := statusOf(overview); got != attempt.want {
 			t.Errorf("after %q: status %d", attempt.password, got)
 		}
 	}
