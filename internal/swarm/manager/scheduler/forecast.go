@@ -136,7 +136,7 @@ func (f *forecaster) gatherStacks() (all []*stackEvidence) {
 		slices.SortFunc(stack.services, func(a, b *swarmv1.Service) int { return cmp.Compare(records.NameOf(a), records.NameOf(b)) })
 		data := stackdata.Of(view, stack.services)
 		stack.checkHomes(view, data)
-		stack.checkTasks(view, data)
+		stack.checkTasks(view, data, f.round.now)
 	}
 	return all
 }
@@ -158,21 +158,24 @@ func (e *stackEvidence) checkHomes(view *store.View, data []stackdata.Item) {
 	slices.Sort(e.Homes)
 }
 
-// checkTasks sets hasTask, and a doubt if a service that matters runs no task. The answers for the machines follow the tasks,
+// checkTasks sets hasTask and StartTime, and a doubt if a service that matters runs no task. The answers for the machines follow the tasks,
 // so they say nothing about a service that waits or fails, or about the data of one that was scaled to 0.
-func (e *stackEvidence) checkTasks(view *store.View, data []stackdata.Item) {
+func (e *stackEvidence) checkTasks(view *store.View, data []stackdata.Item, now time.Time) {
 	for _, s := range e.services {
 		if tasks.IsJob(s) || skeplabel.IsStopped(s) {
 			continue
 		}
 		all := slices.Collect(view.Tasks.ByService(s.GetId()))
-		runs := func(t *swarmv1.Task) bool { return isWorking(view, t) }
+		runs := func(t *swarmv1.Task) bool { return isWorking(view, t) && !isOpeningPorts(t, now) }
 		ownsData := func(item stackdata.Item) bool { return item.Service == s && item.Record.Owner == records.NameOf(s) }
 		switch {
 		case slices.ContainsFunc(all, runs):
 			e.hasTask = true
+		case slices.ContainsFunc(all, func(t *swarmv1.Task) bool { return isUp(view, t) }):
+			e.doubt = cmp.Or(e.doubt, forecast.Doubt{Cause: forecast.Unready, Reason: "service " + records.NameOf(s) + " is not ready yet"})
 		case shouldRun(s, all), slices.ContainsFunc(data, ownsData):
 			e.doubt = cmp.Or(e.doubt, forecast.Doubt{Cause: forecast.NoTask, Reason: "service " + records.NameOf(s) + " has no task that is ready"})
+			e.StartTime = max(e.StartTime, timeUntilReady(view, s, map[*swarmv1.Service]time.Duration{}))
 		}
 	}
 }

@@ -106,9 +106,13 @@ func (l nodeLoss) ofReplicated(there []*swarmv1.Task) (all []*verdict) {
 		if s == nil || tasks.IsJob(s) || !tasks.Occupies(t) || !runsElsewhere(view, s, l.reserved.isLost) {
 			continue
 		}
-		if l.hasOnlyCurrentData(s, t) {
+		hasCurrent, separate := l.dataOfReplica(s, t)
+		switch {
+		case hasCurrent:
 			all = append(all, l.ofLastReplica(datagroup.NextTask(view, s, t.GetSlot())))
-		} else if isWorking(view, t) && !l.hasEquallyReadyTask(s, t) {
+		case len(separate) > 0:
+			all = append(all, &verdict{service: s, Loss: forecast.Loss{Outage: l.noticeTime(), LeftBehind: separate}})
+		case isWorking(view, t) && !l.hasEquallyReadyTask(s, t):
 			doubt := forecast.Doubt{Cause: forecast.NotReady, Reason: "the other replicas of " + records.NameOf(s) + " are not ready"}
 			all = append(all, &verdict{service: s, Loss: forecast.Loss{Doubt: doubt}})
 		}
@@ -116,16 +120,24 @@ func (l nodeLoss) ofReplicated(there []*swarmv1.Task) (all []*verdict) {
 	return all
 }
 
-// hasOnlyCurrentData reports whether a replica on the lost machine writes to data that has its home there, so that the replicas on
-// other machines have different data by that name. Replicas with a volume each are taken to copy their data themselves.
-func (l nodeLoss) hasOnlyCurrentData(s *swarmv1.Service, t *swarmv1.Task) bool {
-	if !localvolume.MayHaveMounts(t) || !l.cs.volumeSettings.Waits(s) {
-		return false
+// dataOfReplica returns what a replica on the lost machine writes to that the other replicas lack: whether it has current data, and
+// the volumes of which it has a separate copy. Replicas with a volume each are taken to copy their data themselves.
+func (l nodeLoss) dataOfReplica(s *swarmv1.Service, t *swarmv1.Task) (hasCurrent bool, separate []string) {
+	if !localvolume.MayHaveMounts(t) || !l.cs.volumeSettings.Waits(s) || tasks.IsGlobal(s) {
+		return false, nil
 	}
-	return slices.ContainsFunc(localvolume.MountsOf(s, t), func(m localvolume.Mount) bool {
-		isShared := m.Bound && m.WritesAtHome() && !m.PerSlot
-		return isShared && records.GetOrNew(l.round.view, m.Name).Node.ID == l.node.GetId()
-	})
+	for _, m := range localvolume.MountsOf(s, t) {
+		r := records.GetOrNew(l.round.view, m.Name)
+		isHome := r.Node.ID == l.node.GetId()
+		switch {
+		case !m.Writes, m.PerSlot, r.State != localvolume.Placed:
+		case isHome && m.WritesAtHome():
+			hasCurrent = true
+		case !isHome && !m.Bound:
+			separate = append(separate, m.Name)
+		}
+	}
+	return hasCurrent, separate
 }
 
 // hasEquallyReadyTask reports whether a service has a working task on a machine that is left. If the lost task accepts

@@ -21,22 +21,63 @@ import (
 // isWorking reports whether a task runs on a node that is up, and does not lack the readiness that its previous version had.
 // A task that never opens its ports works too, as a worker does whose image is that of a web server.
 func isWorking(view *store.View, t *swarmv1.Task) bool {
-	return tasks.Wanted(t) && tasks.Running(t) && !tasks.OwesReadiness(t) && !tasks.NodeDown(view.Nodes.Get(t.GetNodeId()))
+	return isUp(view, t) && !tasks.OwesReadiness(t)
 }
 
-// lastStartTime returns how long the newest started task of a service has taken to become ready. It is zero for a job.
+// isUp reports whether a task runs on a node that is up, and is meant to.
+func isUp(view *store.View, t *swarmv1.Task) bool {
+	return tasks.Wanted(t) && tasks.Running(t) && !tasks.NodeDown(view.Nodes.Get(t.GetNodeId()))
+}
+
+// isOpeningPorts reports whether a task takes no connections yet, although it is meant to: it publishes ports, or is the writer
+// of some data. How long it needs is not known before then.
+func isOpeningPorts(t *swarmv1.Task, now time.Time) bool {
+	isServer := len(t.GetEndpoint().GetPorts()) > 0 || extension.NotesOf(t).SoleWriter
+	return isServer && !tasks.Serves(t) && !tasks.NeverListens(t, now)
+}
+
+// isStarting reports whether a service has a task on its way, and the tasks before that one have not failed.
+func isStarting(view *store.View, s *swarmv1.Service) bool {
+	for t := range view.Tasks.ByService(s.GetId()) {
+		if tasks.Active(t) && extension.NotesOf(t).EarlyEnds == 0 && !extension.Stranded(t.GetStatus()) {
+			return true
+		}
+	}
+	return false
+}
+
+// lastStartTime returns how long the newest task of a service that has become ready took for that. It is zero for a job.
 func lastStartTime(view *store.View, s *swarmv1.Service) time.Duration {
 	if tasks.IsJob(s) {
 		return 0
 	}
 	var last *swarmv1.Task
 	for t := range view.Tasks.ByService(s.GetId()) {
-		hasStarted := tasks.Running(t) || extension.NotesOf(t).StoppedByUser
-		if hasStarted && (last == nil || records.ByAge(last, t) < 0) {
+		isReady := tasks.Running(t) && extension.ReadinessOf(t.GetStatus()) != extension.Awaited
+		wasMeasured := tasks.Ended(t) && extension.NotesOf(t).StartTime > 0
+		if (isReady || wasMeasured) && (last == nil || records.ByAge(last, t) < 0) {
 			last = t
 		}
 	}
 	return extension.NotesOf(last).StartTime
+}
+
+// timeUntilReady returns the start time of a service without a working task, after that of the services that it still waits for.
+// known has the results so far.
+func timeUntilReady(view *store.View, s *swarmv1.Service, known map[*swarmv1.Service]time.Duration) time.Duration {
+	works := func(t *swarmv1.Task) bool { return isWorking(view, t) }
+	if _, isKnown := known[s]; isKnown || slices.ContainsFunc(slices.Collect(view.Tasks.ByService(s.GetId())), works) {
+		return known[s]
+	}
+	known[s] = 0 // ends a cycle
+	var wait time.Duration
+	for _, before := range startorder.Dependencies(view, s) {
+		if before.Awaited {
+			wait = max(wait, timeUntilReady(view, before.Service, known))
+		}
+	}
+	known[s] = wait + lastStartTime(view, s)
+	return known[s]
 }
 
 // checkStart sets the start time of a service that gets a new task, and asks the start order whether that task could start now.
@@ -49,13 +90,17 @@ func (l nodeLoss) checkStart(v *verdict) {
 			continue
 		}
 		wait, _ := startorder.TaskReason(view, v.service, t, l.round.now, isConfirmed)
-		if wait.Text != "" {
-			v.Obstacle = &forecast.Obstacle{
-				Cause: forecast.Dependency, Reason: "a new task of " + records.NameOf(v.service) + " " + wait.Text,
-				Remedy: "get " + wait.Cause.GetSubject() + " running, or end that dependency",
-			}
-			return
+		if wait.Text == "" {
+			continue
 		}
+		awaited := wait.Cause.GetSubject()
+		reason := "a new task of " + records.NameOf(v.service) + " " + wait.Text
+		if isStarting(view, view.Services.ByName(awaited)) { // as during a move or an update
+			v.Doubt = forecast.Doubt{Cause: forecast.NotReady, Reason: reason}
+		} else {
+			v.Obstacle = &forecast.Obstacle{Cause: forecast.Dependency, Reason: reason, Remedy: "get " + awaited + " running, or end that dependency"}
+		}
+		return
 	}
 	// The start order lets the task go without these, but nothing shows that its program can.
 	for _, before := range startorder.Dependencies(view, v.service) {

@@ -24,6 +24,9 @@ type shopService struct {
 	// ready and starting have the nodes of its tasks. Without any, it still wants one replica.
 	ready, starting []string
 	startTime       time.Duration
+	// earlyEnds counts the failures before its tasks. isOpening is set if they publish a port, and do not listen yet.
+	earlyEnds uint64
+	isOpening bool
 }
 
 func (d shopService) objects() []store.Object {
@@ -40,7 +43,11 @@ func (d shopService) objects() []store.Object {
 		for _, id := range nodes {
 			t := tasks.New(nil, s, uint64(len(all)), id, time.Now())
 			t.Status.State = state
-			extension.SetNotes(t, extension.TaskNotes{StartTime: d.startTime})
+			extension.SetNotes(t, extension.TaskNotes{StartTime: d.startTime, EarlyEnds: d.earlyEnds})
+			if d.isOpening {
+				t.Endpoint = &swarmv1.Endpoint{Ports: []*swarmv1.PortConfig{{PublishedPort: 80}}}
+				t.Status.Message = extension.Awaited.Message()
+			}
 			all = append(all, t)
 		}
 	}
@@ -80,18 +87,32 @@ func TestForecast_needsEvidenceForEachGoodAnswer(t *testing.T) {
 		"is back within 44s": {
 			{name: "web", ready: n1, startTime: 24 * time.Second, labels: awaitsDB}, {name: "db", ready: n2, startTime: 10 * time.Second},
 		},
-		"not checked: the other replicas of shop_web are not ready":                {{name: "web", ready: n1, starting: n2}},
-		"not checked: service shop_db has no task that is ready":                   {{name: "web", ready: []string{"n1", "n2"}}, {name: "db"}},
-		"not checked: shop_web depends on shop_db":                                 {{name: "web", ready: n1, labels: dependsOnDB}, stoppedDB},
-		"not checked: it runs no service":                                          {stoppedDB},
-		"dies: a new task of shop_web waits for service shop_db, which is stopped": {{name: "web", ready: n1, labels: awaitsDB}, stoppedDB},
+		"not checked for the death of n1: the other replicas of shop_web are not ready": {{name: "web", ready: n1, starting: n2}},
+		"not checked: service shop_db has no task that is ready":                        {{name: "web", ready: []string{"n1", "n2"}}, {name: "db"}},
+		"of n1: shop_web depends on shop_db":                                            {{name: "web", ready: n1, labels: dependsOnDB}, stoppedDB},
+		"not checked: it runs no service":                                               {stoppedDB},
+		"dies: a new task of shop_web waits for service shop_db, which is stopped":      {{name: "web", ready: n1, labels: awaitsDB}, stoppedDB},
 		"dies: a new task of shop_web waits for service shop_db, which has no healthy task": {
-			{name: "web", ready: n1, labels: awaitsDB}, {name: "db", starting: n2},
+			{name: "web", ready: n1, labels: awaitsDB}, {name: "db", starting: n2, earlyEnds: 2},
 		},
+		"not checked: service shop_db has no task":       {{name: "web", ready: n1, labels: awaitsDB}, {name: "db", starting: n2}},
+		"not checked: service shop_web is not ready yet": {{name: "web", ready: n1, isOpening: true}},
 	} {
 		if got := verdictOn(t, scheduler.Config{}, services...).Without("n1").Text(); !strings.Contains(got, want) {
 			t.Errorf("the stack %s, want %q", got, want)
 		}
+	}
+}
+
+func TestForecast_addsUpTheStartTimesOfTheServicesThatAreDown(t *testing.T) {
+	removed := []string{"n9"}
+	answer := verdictOn(t, scheduler.Config{},
+		shopService{name: "web", ready: removed, startTime: 25 * time.Second, labels: map[string]string{skeplabel.After: "db,cache"}},
+		shopService{name: "db", ready: removed, startTime: 10 * time.Second},
+		shopService{name: "cache", ready: []string{"n1"}, startTime: time.Minute},
+	)
+	if answer.StartTime != 35*time.Second {
+		t.Errorf("got %s", answer.StartTime)
 	}
 }
 

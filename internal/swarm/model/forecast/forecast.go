@@ -23,6 +23,8 @@ type Stack struct {
 	// Homes has the hostnames of the nodes with its data, sorted. LacksStandby is set if some of that data has no copy.
 	Homes        []string `json:",omitempty"`
 	LacksStandby bool     `json:",omitempty"`
+	// StartTime is how long its services that run no task now have last taken to become ready, in their order.
+	StartTime time.Duration `json:",omitempty"`
 	// Losses has the answer for each machine that is up, sorted by hostname.
 	Losses []Loss `json:",omitempty"`
 }
@@ -73,6 +75,7 @@ type DoubtCause string
 const (
 	Idle     DoubtCause = "idle"      // the stack runs nothing, and has no data
 	NoTask   DoubtCause = "no-task"   // a service runs no task that shows how it would start
+	Unready  DoubtCause = "starting"  // the tasks of a service run, and have yet to become ready
 	NotReady DoubtCause = "not-ready" // the replicas that would be left, or a dependency, are not ready
 	DataAway DoubtCause = "data-away" // some data has no home that is up
 )
@@ -225,6 +228,9 @@ func (l Loss) Text() string {
 	case StaysDown:
 		return Threat{*l.Obstacle, []string{l.Hostname}}.Text()
 	case NotChecked:
+		if l.Doubt.Cause == NotReady {
+			return "is not checked for the death of " + l.Hostname + ": " + l.Doubt.Reason
+		}
 		return "is not checked: " + cmp.Or(l.Doubt.Reason, "the machine is not up")
 	case Returns:
 	}

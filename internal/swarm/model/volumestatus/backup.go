@@ -115,6 +115,9 @@ func (s *Standby) Warning() string {
 	if !s.Stale {
 		return fmt.Sprintf("the standby on %s has a problem: %s", s.Node, s.Problem)
 	}
-	why := cmp.Or(s.Problem, "a sync and the rest after it take longer than its interval")
-	return fmt.Sprintf("the standby on %s is stale, with the data of %s: %s", s.Node, s.TimeText(), why)
+	why := "a sync and the rest after it take longer than its interval"
+	if s.Node != nil && s.Node.Down {
+		why = "that node is down"
+	}
+	return fmt.Sprintf("the standby on %s is stale, with the data of %s: %s", s.Node, s.TimeText(), cmp.Or(s.Problem, why))
 }

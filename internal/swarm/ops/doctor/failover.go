@@ -15,12 +15,16 @@ import (
 	"github.com/skep/skep/internal/swarm/model/volumestatus"
 )
 
-// failoverFindings returns a note for each recent failover, and a fault for each one that has left writes on a node that has
-// returned.
+// failoverFindings returns a note for each recent failover that no later one has outdated, and a fault for each one that has left
+// writes on a node that has returned.
 func failoverFindings(v *store.View, now time.Time) (faults, notes []finding.Finding) {
-	for _, f := range records.Failovers(v) {
+	all := records.Failovers(v)
+	for _, f := range all {
 		copies := records.LostCopies(v, f)
-		if f.IsAutomatic && now.Sub(f.At) < localvolume.FailoverNews {
+		isOutdated := slices.ContainsFunc(all, func(later *localvolume.Failover) bool {
+			return later.Owner == f.Owner && later.From.ID == f.To.ID && later.At.After(f.At)
+		})
+		if f.IsAutomatic && !isOutdated && now.Sub(f.At) < localvolume.FailoverNews {
 			notes = append(notes, failoverEvent(f, len(copies) > 0))
 		}
 		maps.DeleteFunc(copies, func(_ string, c *localvolume.Copy) bool { return c.Place == "" || v.Nodes.Get(c.Node.ID) == nil })
@@ -48,7 +52,7 @@ func failoverEvent(f *localvolume.Failover, hasCopies bool) finding.Finding {
 	event := finding.Finding{
 		Check: finding.Volume, Subject: "failover " + f.ID, Since: f.At, IsEvent: true, Owners: []string{f.Owner},
 		Cause:  fmt.Sprintf("The %s has switched to its standby on %s, %s. ", f.Owner, f.To, why),
-		Remedy: fmt.Sprintf("Those writes were left on %s. While it is up and has them, skep doctor says how to save them.", f.From),
+		Remedy: fmt.Sprintf("Those writes were left on %s. While it is up and has them, a fault says how to save them.", f.From),
 	}
 	if !hasCopies {
 		event.Remedy = fmt.Sprintf("There is nothing to do: the copy on %s has been removed or chosen since.", f.From)

@@ -51,6 +51,27 @@ func TestFailover_isNewsForADayAndItsOldCopyAFaultUntilItIsGone(t *testing.T) {
 	}
 }
 
+func TestFailover_isNoAdviceOnceTheDataHasFailedOverAgain(t *testing.T) {
+	now := time.Now()
+	s := storetest.New(t)
+	err := s.Update(t.Context(), func(tx *store.Tx) error {
+		n1 := localvolume.Node{ID: "n1"}
+		n2 := localvolume.Node{ID: "n2"}
+		first := localvolume.Failover{ID: "first", Owner: "stack shop", From: n1, To: n2, At: now.Add(-time.Hour), IsAutomatic: true}
+		if err := records.PutJSON(tx, localvolume.FailoverKind, first.ID, first); err != nil {
+			return err
+		}
+		second := localvolume.Failover{ID: "second", Owner: "stack shop", From: n2, To: n1, At: now, IsAutomatic: true}
+		return records.PutJSON(tx, localvolume.FailoverKind, second.ID, second)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, notes := failoverFindings(s.View(), now); len(notes) != 1 || notes[0].Subject != "failover second" {
+		t.Errorf("the notes are %+v", notes)
+	}
+}
+
 func TestLostMajority_namesTheStacksThatLackTheirStandbysNode(t *testing.T) {
 	l := localvolume.Lease{ID: "l", Home: localvolume.Node{ID: "n1"}, Witness: localvolume.Node{ID: "n2"}, Volumes: []string{"db"}}
 	s := storetest.New(t)

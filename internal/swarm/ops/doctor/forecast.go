@@ -42,7 +42,7 @@ func (w *SwarmFacts) checkForecasts(v *store.View, answers []*forecast.Stack, lo
 		lasting := slices.DeleteFunc(slices.Clone(threats), func(t forecast.Threat) bool { return t.IsPending })
 		switch {
 		case len(threats) == 0:
-			w.noteDoubt(answer)
+			w.noteGaps(answer)
 		case len(lasting) == 0, !answer.AsksForFailover:
 			w.Notes = append(w.Notes, threatFinding([]string{owner}, threats))
 		case len(lasting) == 1 && lasting[0].Cause == forecast.NoStandby && w.hasFault("standby of "+owner):
@@ -59,17 +59,23 @@ func (w *SwarmFacts) checkForecasts(v *store.View, answers []*forecast.Stack, lo
 	}
 }
 
-// noteDoubt adds a note if an owner asks for an automatic failover, and skep cannot say whether that would work.
-func (w *SwarmFacts) noteDoubt(answer *forecast.Stack) {
+// noteGaps adds a note if an owner asks for an automatic failover, and would return without some data, or skep cannot say.
+func (w *SwarmFacts) noteGaps(answer *forecast.Stack) {
 	worst := answer.Summary()
-	if !answer.AsksForFailover || worst.Doubt.Cause != forecast.NoTask && worst.Doubt.Cause != forecast.NotReady {
+	f := finding.Finding{Check: finding.Volume, Owners: []string{answer.Title()}}
+	switch {
+	case !answer.AsksForFailover:
+		return
+	case len(worst.LeftBehind) > 0:
+		f.Cause = printable("The " + answer.Title() + " " + worst.Text() + ".")
+		f.Remedy = "Keep what it writes in a named volume, and run one replica of each service that writes to that."
+	case worst.Doubt.Cause == forecast.NoTask, worst.Doubt.Cause == forecast.NotReady:
+		f.Cause = printable("The failover of " + answer.Title() + " " + worst.Text() + ".")
+		f.Remedy = "skep checks it again when those services run."
+	default:
 		return
 	}
-	w.Notes = append(w.Notes, finding.Finding{
-		Check: finding.Volume, Owners: []string{answer.Title()},
-		Cause:  printable("The failover of " + answer.Title() + " " + worst.Text() + "."),
-		Remedy: "skep checks it again when those services run.",
-	})
+	w.Notes = append(w.Notes, f)
 }
 
 // takeSharedThreats adds one fault for each obstacle that several owners have, and returns the owners with their other threats.

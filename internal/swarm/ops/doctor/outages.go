@@ -23,7 +23,7 @@ import (
 const switchTime = 5 * time.Second
 
 // findOutages returns an outage for each owner with a service that runs no task because its data is away, sorted by name.
-// It needs the faults of the services.
+// It needs the faults of the services, and Forecasts.
 func (w *SwarmFacts) findOutages(v *store.View, settings localvolume.Settings, now time.Time) (all []doctorreport.Outage) {
 	isDown := map[string]bool{}
 	for _, counts := range manager.CountServices(v, now) {
@@ -48,6 +48,12 @@ func (w *SwarmFacts) findOutages(v *store.View, settings localvolume.Settings, n
 				outage.IsService = owner.IsService
 				byOwner[ownerOf(u.Service)] = outage
 			}
+		}
+	}
+	for _, answer := range w.Forecasts {
+		if outage := byOwner[answer.Title()]; outage.ReturnsIn > 0 {
+			outage.ReturnsIn += answer.StartTime.Round(switchTime)
+			byOwner[answer.Title()] = outage
 		}
 	}
 	return slices.SortedFunc(maps.Values(byOwner), func(a, b doctorreport.Outage) int { return cmp.Compare(a.Name, b.Name) })

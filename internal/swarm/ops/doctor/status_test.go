@@ -169,6 +169,22 @@ func TestOutage_saysWhenAStackReturnsAndWhatItLoses(t *testing.T) {
 	})
 }
 
+func TestOutage_includesTheTimeThatTheServicesTookToBecomeReady(t *testing.T) {
+	inSwarm(t, 5, 3, func(s *swarm) {
+		withFailover(s)
+		s.n(4).goDown()
+		without := s.status().Outages[0].ReturnsIn
+		s.transact(func(tx *store.Tx) error {
+			slow := proto.CloneOf(tx.Tasks.Get("v0"))
+			extension.SetNotes(slow, extension.TaskNotes{StartTime: 25 * time.Second})
+			return tx.Update(slow)
+		})
+		if got := s.status().Outages[0].ReturnsIn; got != without+25*time.Second {
+			t.Errorf("got %s, and %s for a quick service", got, without)
+		}
+	})
+}
+
 func TestOutage_namesTheWaysOutIfNoStandbyTakesOver(t *testing.T) {
 	inSwarm(t, 5, 3, func(s *swarm) {
 		withShop(0, "id4")(s)

@@ -92,9 +92,9 @@ func (d *Doctor) swarmFacts(ctx context.Context, s *store.Store, quick bool) Fac
 	failoverFaults, failoverNotes := failoverFindings(view, now)
 	swarm.Findings, swarm.Notes = append(swarm.Findings, failoverFaults...), append(swarm.Notes, failoverNotes...)
 	cleanFindings(swarm.Findings)
+	swarm.Forecasts = forecasts
 	swarm.DataOutages = swarm.findOutages(view, d.cfg.Volumes, now)
 	swarm.View = view
-	swarm.Forecasts = forecasts
 	return Facts{Now: now, Nodes: members, Swarm: swarm}
 }
 

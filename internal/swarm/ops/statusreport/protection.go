@@ -20,11 +20,22 @@ func (w swarm) addProtection(stack *swarmstatus.Stack) {
 		stack.Losses = append(stack.Losses, swarmstatus.Loss{Hostname: words.Printable(loss.Hostname), Answer: explainLoss(loss)})
 	}
 	stack.Protection = markSummary(stack.Forecast)
+	if w.hasJustLostHome(stack.Forecast) {
+		stack.Protection = mark(swarmstatus.Bad, "HOME DOES NOT ANSWER")
+	}
 	for _, o := range w.report.Outages {
 		if o.Name == stack.Name && o.IsService == stack.IsService {
 			stack.Protection = markOutage(o)
 		}
 	}
+}
+
+// hasJustLostHome reports whether a home has lost its vote and does not answer, but does not count as down yet. The verdict is
+// then about the death of a second machine, which is not what a user asks.
+func (w swarm) hasJustLostHome(answer *forecast.Stack) bool {
+	worst := answer.Summary()
+	isSilentHome := func(l forecast.Loss) bool { return l.IsHome && isSilent(w.nodes[l.NodeID]) }
+	return worst.Obstacle != nil && worst.Obstacle.Cause == forecast.NoMajority && slices.ContainsFunc(answer.Losses, isSilentHome)
 }
 
 func markOutage(o doctorreport.Outage) swarmstatus.Mark {
@@ -72,7 +83,7 @@ func markDoubt(cause forecast.DoubtCause) swarmstatus.Mark {
 		return mark(swarmstatus.Bad, "DATA IS AWAY")
 	case forecast.NoTask:
 		return mark(swarmstatus.Warning, "NOT CHECKED: no task")
-	case forecast.NotReady:
+	case forecast.Unready, forecast.NotReady:
 		return mark(swarmstatus.Warning, "NOT CHECKED: not ready")
 	}
 	return mark(swarmstatus.Warning, "NOT CHECKED")
@@ -91,7 +102,7 @@ func shortReason(cause forecast.Cause, lacksStandby bool) string {
 		}
 		return "bad standby"
 	case forecast.NoTakeover:
-		return "no failover"
+		return "no takeover"
 	case forecast.NoImage:
 		return "no image"
 	case forecast.NoNode:

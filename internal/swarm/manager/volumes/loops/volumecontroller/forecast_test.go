@@ -225,7 +225,8 @@ func TestForecast_countsNoReplicaThatLacksTheCurrentData(t *testing.T) {
 		s.pass(settleTime)
 		s.wantRunning("db", "n1", "n2")
 		s.wantForecast("n1", "stays down if n1 dies: data has no standby")
-		s.wantForecast("n2", "goes on")
+		s.wantForecast("n2", "it starts without data")
+		s.wantForecast("n3", "goes on")
 	})
 }
 
